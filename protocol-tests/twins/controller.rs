@@ -49,7 +49,7 @@ impl<'a> Controller<'a> {
 
     /// The standby controller knows the ports and the brokers that fetch, and nothing else.
     pub(crate) fn fail_over(&mut self, seen: &[NodeId]) {
-        let ports = std::mem::take(self.soft.safeguards.ports());
+        let ports = std::mem::take(self.soft.safeguards.port_prober());
         self.soft = SoftState::new(self.settings, &self.image, self.now, 1);
         self.soft
             .safeguards
@@ -124,12 +124,12 @@ impl<'a> Controller<'a> {
     }
 
     pub(crate) fn answer_samples(&mut self, ends: impl Fn(&LogQuery) -> LogEnds) {
-        for query in self.soft.safeguards.take_samples() {
+        for query in self.soft.safeguards.take_monitor_queries() {
             let answer = LogAnswer {
                 ends: ends(&query),
                 query,
             };
-            self.rule(|view, soft| soft.safeguards.answer(view, &answer));
+            self.rule(|view, soft| soft.safeguards.on_answer(view, &answer));
         }
     }
 
@@ -142,15 +142,15 @@ impl<'a> Controller<'a> {
     ) {
         let end = self.now.instant.plus_ms(ms);
         loop {
-            while let Some(mut probe) = self.soft.safeguards.ports().probes.pop() {
+            while let Some(mut probe) = self.soft.safeguards.port_prober().outgoing_probes.pop() {
                 let state = port(probe.broker.0);
                 probe.address = Some(Ipv4Addr::LOCALHOST.into());
                 self.observe(CrashSignal::Probed(probe, state));
             }
-            for query in self.soft.safeguards.take_queries() {
+            for query in self.soft.safeguards.take_comparison_queries() {
                 if let Some(ends) = ends(&query) {
                     let answer = LogAnswer { query, ends };
-                    self.rule(|view, soft| soft.safeguards.answer(view, &answer));
+                    self.rule(|view, soft| soft.safeguards.on_answer(view, &answer));
                 }
             }
             let due = periodic::next_due(&self.soft);

@@ -20,7 +20,7 @@ pub fn decide(
     context: &Context,
     request: Request,
 ) -> Result<Decision, ApiError> {
-    soft.safeguards.request(view, &request);
+    soft.safeguards.on_request(view, &request);
     match request {
         Request::AllocateProducerIds(body) => producer_ids::decide(view, &body),
         Request::AlterPartition(body) => alter_partition::decide(view, soft, version, body),
@@ -28,7 +28,8 @@ pub fn decide(
         Request::AssignReplicasToDirs(body) => assign_dirs::decide(view, soft, body),
         Request::BrokerHeartbeat(body) => {
             let broker = NodeId(body.broker_id);
-            soft.safeguards.note_principal(view, broker, context);
+            soft.safeguards
+                .on_heartbeat_principal(view, broker, context);
             heartbeat::decide(view, soft, body)
         }
         Request::BrokerRegistration(body) => register_broker::decide(view, soft, version, body),

@@ -55,13 +55,13 @@ fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut DecisionDraft<'
         }
     }
     let has_handover = soft.handovers.pending();
-    let turn = soft
+    let outcome = soft
         .safeguards
         .step(view, &soft.brokers, &mut soft.works, has_handover, records);
-    if turn.needs_preferred_round {
+    if outcome.needs_preferred_round {
         soft.preferred.start(now);
     }
-    if turn.is_used {
+    if outcome.has_used_step {
         return;
     }
     for round in [&mut soft.preferred, &mut soft.unclean] {
@@ -73,7 +73,7 @@ fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut DecisionDraft<'
         handover::step(view, &mut soft.handovers, &mut soft.brokers, records);
     } else if soft
         .safeguards
-        .last_step(view, records)
+        .step_demotion(view, records)
         .needs_preferred_round
     {
         soft.preferred.start(now);

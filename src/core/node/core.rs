@@ -174,10 +174,11 @@ impl Node {
         }
         self.watch_ports(now, effects);
         if let Leading::Active { soft, .. } = &mut self.leading {
-            let queries = soft.safeguards.take_queries().into_iter();
-            let queries = queries.chain(soft.safeguards.take_samples());
+            let queries = soft.safeguards.take_comparison_queries().into_iter();
+            let queries = queries.chain(soft.safeguards.take_monitor_queries());
             effects.extend(queries.map(|it| Effect::Query(Box::new(it))));
-            soft.safeguards.add_tally_to(&mut self.counters.comparisons);
+            soft.safeguards
+                .drain_comparison_counts_into(&mut self.counters.comparisons);
         }
         if !self.disk.is_writing() || self.raft.has_stream_of_writes(now.instant) {
             self.propose_after_linger(now, effects);

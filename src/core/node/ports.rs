@@ -9,7 +9,12 @@ use crate::types::Now;
 
 /// Passes the probes that the rules have requested to the shell.
 pub(super) fn send_probes(ports: &mut PortProber, effects: &mut Vec<Effect>) {
-    effects.extend(ports.probes.drain(..).map(|it| Effect::Probe(Box::new(it))));
+    effects.extend(
+        ports
+            .outgoing_probes
+            .drain(..)
+            .map(|it| Effect::Probe(Box::new(it))),
+    );
 }
 
 /// Gives the evidence to the soft state of a new active controller.

@@ -10,7 +10,9 @@ use super::register_broker::check_epoch;
 use super::sessions::BrokerState;
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::leaders;
-use crate::controller::safeguards::{HeartbeatOutcome, SafeguardPolicy};
+use crate::controller::safeguards::{
+    HeartbeatOutcome, SafeguardPolicy, ShutdownDecision, UnfenceDecision,
+};
 use crate::controller::{Decision, Reply, Request, SoftState, View};
 use crate::image::Broker;
 use crate::records::rpc::BrokerHeartbeatRequest;
@@ -97,8 +99,9 @@ pub(in crate::controller) fn decide(
     let caught_up = registered.is_some_and(|it| request.current_metadata_offset >= it.0);
     let current = current_state(soft, broker);
     let offset = request.current_metadata_offset;
-    let applies = soft.safeguards.heartbeat(view, broker, &request);
-    let is_ready = caught_up && applies;
+    let unfencing = soft.safeguards.decide_heartbeat(view, broker, &request);
+    let may_unfence = unfencing == UnfenceDecision::Allow;
+    let is_ready = caught_up && may_unfence;
     let mut next = next_state(view, soft, broker, (current, is_ready), &request);
     let mut records = soft.safeguards.draft(view);
     let tasks = &mut soft.handovers;
@@ -133,10 +136,10 @@ pub(in crate::controller) fn decide(
     soft.brokers.report(id, next.is_fenced(), offset);
     let after = HeartbeatOutcome {
         is_fenced: next.is_fenced(),
-        is_starting: next == State::Fenced && applies && !request.want_shut_down,
-        has_returned: (current, next) == (State::Fenced, State::Unfenced),
+        is_starting: next == State::Fenced && may_unfence && !request.want_shut_down,
+        is_newly_unfenced: (current, next) == (State::Fenced, State::Unfenced),
     };
-    soft.safeguards.heartbeat_decided(view, broker, after);
+    soft.safeguards.on_heartbeat_decided(view, broker, after);
     if metadata_version(view.image).directory_assignment() {
         let offline = &request.offline_log_dirs;
         tasks.lose_directories(view, broker, offline, &mut records);
@@ -181,7 +184,7 @@ pub(in crate::controller) fn renew_session(
         soft.brokers.report(id, broker.fenced, offset);
         soft.handovers.cancel_fencing(id);
         soft.safeguards
-            .heartbeat_rejected(view, broker, &request.offline_log_dirs);
+            .on_heartbeat_rejected(view, broker, &request.offline_log_dirs);
     }
 }
 
@@ -218,13 +221,18 @@ fn next_state(
         State::Unfenced => match (request.want_fence, request.want_shut_down) {
             (true, true) => State::ShutdownNow,
             (true, false) => State::Fenced,
-            (false, true)
-                if is_new && soft.safeguards.holds_shutdown(view, &soft.brokers, broker) =>
-            {
-                State::Unfenced
+            (false, true) => {
+                let decision = if is_new {
+                    soft.safeguards.decide_shutdown(view, &soft.brokers, broker)
+                } else {
+                    ShutdownDecision::Proceed
+                };
+                match decision {
+                    ShutdownDecision::Wait => State::Unfenced,
+                    ShutdownDecision::Proceed if leads() => State::ControlledShutdown,
+                    ShutdownDecision::Proceed => State::ShutdownNow,
+                }
             }
-            (false, true) if leads() => State::ControlledShutdown,
-            (false, true) => State::ShutdownNow,
             (false, false) => State::Unfenced,
         },
         State::ControlledShutdown => {

@@ -38,7 +38,8 @@ pub(in crate::controller) fn decide(
     };
     step(view, soft, registering).inspect_err(|error| {
         if let (ErrorCode::DuplicateBrokerRegistration, Some(broker)) = (error.code, registered) {
-            soft.safeguards.id_claimed(view, broker, address);
+            soft.safeguards
+                .on_duplicate_registration(view, broker, address);
         }
     })
 }
@@ -59,7 +60,7 @@ pub(in crate::controller) fn step(
     register(view, soft, registering).inspect_err(|error| {
         if error.code == ErrorCode::DuplicateBrokerRegistration {
             soft.brokers.doubt(id);
-            soft.safeguards.registration_waits(view, id);
+            soft.safeguards.on_registration_delayed(view, id);
         }
         if let Some(line) = soft
             .rejections
@@ -97,10 +98,13 @@ fn register(
         let clean = registering.version >= 3
             && existing.is_some_and(|it| it.epoch.0 == request.previous_broker_epoch);
         let (sessions, from) = (&soft.brokers, registering.position);
-        records.extend(
-            soft.safeguards
-                .registration(view, sessions, id, clean, &request.log_dirs),
-        );
+        records.extend(soft.safeguards.prepare_registration(
+            view,
+            sessions,
+            id,
+            clean,
+            &request.log_dirs,
+        ));
         let next = match records.len() < view.settings.slice {
             true => leaders::remove_incarnation(view, id, clean, from, &mut records),
             false => Some(from),
@@ -117,7 +121,7 @@ fn register(
         record.broker_epoch = view.next_offset.0;
     }
     soft.brokers.register(id);
-    soft.safeguards.registration_decided();
+    soft.safeguards.on_registration_decided();
     let epoch = record.broker_epoch;
     tracing::info!("Broker {id} registered with epoch {epoch}");
     let version = metadata_version(view.image).register_broker_record_version();

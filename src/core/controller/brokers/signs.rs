@@ -1,17 +1,19 @@
-//! Acts on the signs of a crash, which the safeguards judge.
+//! Fences a broker as soon as the safeguards have concluded from crash signals that it has crashed.
 
 use crate::controller::safeguards::CrashSignal;
 use crate::controller::{SoftState, View};
 use crate::records::VersionedRecord;
 
-/// Returns the first records of a fencing, if the sign completes the evidence.
-pub fn observe(view: &View<'_>, soft: &mut SoftState, sign: CrashSignal) -> Vec<VersionedRecord> {
-    let (due, mut records) = (
-        soft.noop_due.min(soft.fencing_due),
-        soft.safeguards.draft(view),
-    );
-    if let Some(broker) = soft.safeguards.sign(view, &soft.brokers, sign, due) {
-        // So its next process can register at once.
+/// Returns the first records of a fencing, if `signal` completes the evidence of a broker's crash.
+pub fn observe(view: &View<'_>, soft: &mut SoftState, signal: CrashSignal) -> Vec<VersionedRecord> {
+    let periodic_due = soft.noop_due.min(soft.fencing_due);
+    let mut records = soft.safeguards.draft(view);
+
+    let crashed = soft
+        .safeguards
+        .decide_crash_fencing(view, &soft.brokers, signal, periodic_due);
+    if let Some(broker) = crashed {
+        // Ending the session lets the broker's next process register at once.
         soft.brokers.end(broker.id, broker.epoch);
         if soft.handovers.fence(view, broker, &mut records) {
             soft.brokers.report(broker.id, true, -1);

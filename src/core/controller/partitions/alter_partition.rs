@@ -11,7 +11,7 @@ use super::leaders::{ElectionConfig, ElectionConfigs};
 use super::partition_change::{Change, NO_LEADER_CHANGE, RECOVERED, RECOVERING};
 use super::rules::Rules;
 use crate::controller::brokers::register_broker::check_epoch;
-use crate::controller::safeguards::{DecisionDraft, SafeguardPolicy, Safeguards};
+use crate::controller::safeguards::{DecisionDraft, IsrDecision, SafeguardPolicy, Safeguards};
 use crate::controller::{Decision, Reply, SoftState, View};
 use crate::image::{FoundPartition, Partition, TopicRef};
 use crate::records::{PartitionChangeRecord, Record};
@@ -59,7 +59,7 @@ pub(in crate::controller) fn decide(
         topics.push(topic.with_partitions(partitions));
     }
     let records = changes.records;
-    soft.safeguards.isrs_decided(view, &records);
+    soft.safeguards.on_isr_changes_decided(view, &records);
     let reply = AlterPartitionResponse::default().with_topics(topics);
     Ok(Decision::loose(
         soft.safeguards.finish(view, records),
@@ -118,10 +118,10 @@ impl Changes<'_, '_> {
             state: old,
         };
         let isr = Vec::from_iter(isr.map(|it| it.broker_id.0));
-        if !self
-            .safeguards
-            .isr_request(self.view, partition, &isr, config.min_isr)
-        {
+        let decision =
+            self.safeguards
+                .decide_isr_change(self.view, partition, &isr, config.min_isr);
+        if decision == IsrDecision::RefuseForNow {
             // The leader keeps its ISR, and repeats the request at its next check.
             return rejected(index, ErrorCode::OperationNotAttempted);
         }

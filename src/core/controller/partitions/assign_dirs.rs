@@ -48,7 +48,7 @@ pub(in crate::controller) fn decide(
     let mut foreign = BTreeSet::from_iter(request.directories.iter().map(|named| named.id));
     foreign.retain(|named| {
         soft.safeguards
-            .is_foreign(view, &soft.brokers, broker, *named)
+            .is_foreign_directory(view, &soft.brokers, broker, *named)
     });
     let mut changes = Changes {
         rules,
@@ -82,7 +82,7 @@ pub(in crate::controller) fn decide(
         directories.push(directory.with_topics(topics));
     }
     soft.safeguards
-        .directories_decided(view, id, &changes.refusals);
+        .on_directory_reports_decided(view, id, &changes.refusals);
     let are_all_refused = count > 0 && changes.refusals.len() == count;
     let records = changes.finish(view);
     if are_all_refused && records.is_empty() {
@@ -150,7 +150,7 @@ impl<'a> Changes<'a> {
             self.refusals.push(DirectoryRefusal::Foreign);
             return Err(ErrorCode::LeaderNotAvailable);
         }
-        if let Some(why) = safeguards.directory_report(
+        if let Some(why) = safeguards.decide_directory_report(
             &self.hold,
             FoundPartition {
                 topic,

@@ -149,9 +149,9 @@ pub(in crate::controller) fn compare(
     soft: &mut SoftState,
     mut results: Results,
 ) -> Decision {
-    let records = soft
-        .safeguards
-        .requested_elections(view, &mut results, soft.handovers.pending());
+    let records =
+        soft.safeguards
+            .conclude_requested_elections(view, &mut results, soft.handovers.pending());
     if !records.is_empty() || !results.waiting.is_empty() {
         return Decision::unfinished(records, reply(Vec::new()), results);
     }

@@ -70,7 +70,7 @@ impl Round {
             && self.position == ScanPosition::default()
             && self.kind.needed_count(view.image) > 0
         {
-            safeguards.preferred_round_begins(view);
+            safeguards.on_preferred_round_start(view);
         }
         let limit = view.settings.elections_per_run.filter(|_| is_preferred);
         let left = limit.map_or(usize::MAX, |it| it.saturating_sub(self.changes));
@@ -108,7 +108,7 @@ impl Round {
         let rules = Rules::new(SafeguardPolicy::of(view));
         let must_wait = |it: Partition<'_>| {
             let first = || rules.first_of(it.replicas(), |_| true);
-            it.leader() >= 0 && first().is_some_and(|id| safeguards.delays_return(view, id))
+            it.leader() >= 0 && first().is_some_and(|id| safeguards.is_catching_up(view, id))
         };
         let is_candidate =
             |it| self.kind.is_needed(it) && !elections.is_futile(it) && !must_wait(it);

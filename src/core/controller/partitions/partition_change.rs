@@ -154,7 +154,8 @@ impl<'a> Change<'a> {
         self.complete_reassignment();
         self.find_eligible();
         let (choice, deferred) =
-            match ElectionOutcome::of(self.choice(), gate, self.partition, &self.replicas) {
+            match ElectionOutcome::from_choice(self.choice(), gate, self.partition, &self.replicas)
+            {
                 ElectionOutcome::Now(choice) => (Some(choice), None),
                 ElectionOutcome::AfterComparison(choice) => {
                     (None, Some(DeferredElection::new(self.partition, choice)))

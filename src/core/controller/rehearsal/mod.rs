@@ -200,7 +200,7 @@ impl Rehearsal {
             forwarded: true,
             ..Context::default()
         };
-        self.soft.safeguards.never_compare();
+        self.soft.safeguards.disable_log_comparison();
         let decided = decide(&view, &mut self.soft, request.0, &context, request.1);
         let decision =
             decided.map_err(|error| report::refusal(error.code.code(), error.message))?;

@@ -1,9 +1,10 @@
-//! The controller's queries to brokers: which partitions, when, and whether a broker answers.
+//! Schedules the controller's queries about the brokers' logs, and tracks for each broker whether
+//! the controller can reach it with working credentials and permissions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::SafeguardPolicy;
-use super::broker_runs::{Run, UNREACHABLE_MS};
+use super::unfenced_period::{UNREACHABLE_MS, UnfencedPeriod};
 use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, PartitionKey, ScanPosition};
 use crate::keys::BROKER_CLIENT_LISTENER;
@@ -15,158 +16,190 @@ use crate::types::log_end::{
 };
 use crate::types::{BrokerEpoch, Instant, NodeId, NoteKind, SecurityProtocol, quote};
 
-/// Limit of partitions in one query.
-const PARTITIONS_MAX: usize = 2_000;
-/// The next query to a broker waits so long for the answer to the previous one.
-const ANSWER_MS: u64 = 2_000;
-/// A broker opens its ports after its unfencing. Each failure extends the pause by this time.
-const RETRY_MS: u64 = 20;
-const RETRY_MS_MAX: u64 = 1_000;
-/// The pause after a test that has not succeeded. It doubles, because brokers log each refusal.
-const TEST_PAUSE_MS: u64 = 2_000;
-const DOUBLINGS_MAX: u32 = 8;
-/// A broker that has become reachable must soon count as such, or it gets no wait after a restart.
-const DOUBLINGS_AFTER_FAILURE_MAX: u32 = 3;
-/// After a throttled response, queries stay small for this time. Quotas apply to some seconds.
+const PARTITIONS_PER_QUERY_MAX: usize = 2_000;
+/// How long the next query to a broker waits for the answer to the previous one.
+const ANSWER_TIMEOUT_MS: u64 = 2_000;
+/// Each consecutive failure of a query extends the backoff by this time. The first
+/// queries can fail because a broker opens its ports only after its unfencing.
+const RETRY_BACKOFF_STEP_MS: u64 = 20;
+const RETRY_BACKOFF_MS_MAX: u64 = 1_000;
+/// The first backoff between two access checks of a broker. It doubles with each check, because
+/// brokers log each refusal.
+const CHECK_BACKOFF_MS: u64 = 2_000;
+const CHECK_DOUBLINGS_MAX: u32 = 8;
+/// How often the backoff between access checks may double while a broker cannot be reached. Once it
+/// becomes reachable, we must notice that soon, or elections would not wait for it after a restart.
+const CHECK_DOUBLINGS_WHILE_FAILING_MAX: u32 = 3;
+/// How long queries stay small after a throttled response. A client quota covers some seconds.
 const THROTTLED_MS: u64 = 60_000;
-/// `status` names a quota for this time after it has cost an election its comparison.
+/// How long `kraftd status` reports a client quota after it has kept an answer from an election.
 const QUOTA_NOTE_MS: u64 = 3_600_000;
 
-/// What the last answer of a broker has shown.
+/// What a broker's latest answers have shown about the controller's access to it.
 #[derive(Debug, PartialEq, Eq)]
-enum Access {
+enum AccessState {
     Unknown,
     Works,
-    /// For this partition.
+    /// We lack a permission on the topic of this partition.
     Denied(QueriedPartition),
+    /// The broker has refused us altogether, and only the operator can fix that.
     Refused(QueryFailure),
-    /// Since this time.
-    Failed(Instant, String),
+    /// Queries get no connection or no valid answer.
+    Failing {
+        since: Instant,
+        error: String,
+    },
 }
 
-/// One registration of a broker.
+/// What a waiting election still needs from one broker about one partition.
+pub(super) enum AnswerState<'a> {
+    /// The election no longer waits, or the broker cannot be queried.
+    NotNeeded,
+    Unanswered,
+    /// The broker has given this answer, and is queried again only for new questions.
+    Answered(&'a LogEnd),
+}
+
+/// The state of the queries to one broker during one broker epoch.
 #[derive(Debug)]
-struct Source {
+struct BrokerQueryState {
     epoch: BrokerEpoch,
-    access: Access,
-    /// The last answer that was not a mere failure has shown a working login.
+    access: AccessState,
+    /// Whether our credentials and permissions worked the last time that we reached the broker.
     has_worked: bool,
-    /// A partition without questions needs only the start and the end of its log.
-    wanted: BTreeMap<PartitionKey, Vec<Question>>,
-    /// Those that a throttled response has left unanswered.
+    /// The partitions to ask about next. For one without questions, the query asks only for the
+    /// start and end offsets of the log.
+    pending: BTreeMap<PartitionKey, Vec<Question>>,
+    /// The partitions that a throttled response has left unanswered.
     throttled: BTreeSet<PartitionKey>,
-    /// So many partitions of a query may have questions, until this time.
-    quota: (usize, Instant),
-    /// When a quota has last kept the broker's answer from an election.
-    missed_at: Option<Instant>,
-    next_query: Instant,
-    failures: u64,
-    next_test: Instant,
-    tests: u32,
+    /// How many partitions of one query may have questions, until `throttled_until`.
+    detailed_partitions_max: usize,
+    throttled_until: Instant,
+    /// When an election last had to do without this broker's answer because of a client quota.
+    missed_election_at: Option<Instant>,
+    next_query_at: Instant,
+    consecutive_failures: u64,
+    next_check_at: Instant,
+    /// How often the backoff between access checks has doubled.
+    check_doublings: u32,
 }
 
+/// The controller's client-side view of all brokers: whether it can query them, and what it will
+/// ask next. The log comparison and the detection of sick brokers share it.
 #[derive(Debug, Default)]
 pub(in crate::controller) struct BrokerAccess {
-    brokers: BTreeMap<NodeId, Source>,
-    runs: BTreeMap<NodeId, Run>,
-    /// Until these times, fenced brokers count as starting. A fetch renews even an expired entry.
-    pub starting: BTreeMap<NodeId, Instant>,
-    /// For the shell.
-    pub queries: Vec<LogQuery>,
+    brokers: BTreeMap<NodeId, BrokerQueryState>,
+    unfenced_periods: BTreeMap<NodeId, UnfencedPeriod>,
+    /// Until when each fenced broker counts as starting up. A metadata fetch of the broker renews
+    /// its entry, even an expired one.
+    pub starting_until: BTreeMap<NodeId, Instant>,
+    /// The queries that the node has yet to send to the brokers.
+    pub outgoing_queries: Vec<LogQuery>,
 }
 
 impl BrokerAccess {
-    fn of(&mut self, broker: &Broker) -> &mut Source {
-        let new = || Source {
-            epoch: broker.epoch,
-            access: Access::Unknown,
-            has_worked: false,
-            wanted: BTreeMap::new(),
-            throttled: BTreeSet::new(),
-            quota: (PARTITIONS_MAX, Instant(0)),
-            missed_at: None,
-            next_query: Instant(0),
-            failures: 0,
-            next_test: Instant(0),
-            tests: 0,
-        };
-        let source = self.brokers.entry(broker.id).or_insert_with(new);
-        if source.epoch != broker.epoch {
-            *source = new();
+    /// The query state of `broker`. It starts from scratch with each new broker epoch.
+    fn state_mut(&mut self, broker: &Broker) -> &mut BrokerQueryState {
+        let initial = || BrokerQueryState::new(broker.epoch);
+        let state = self.brokers.entry(broker.id).or_insert_with(initial);
+        if state.epoch != broker.epoch {
+            *state = initial();
         }
-        source
+        state
     }
 
-    fn known(&self, broker: &Broker) -> Option<&Source> {
-        let source = self.brokers.get(&broker.id);
-        source.filter(|source| source.epoch == broker.epoch)
+    fn state(&self, broker: &Broker) -> Option<&BrokerQueryState> {
+        self.brokers
+            .get(&broker.id)
+            .filter(|state| state.epoch == broker.epoch)
     }
 
-    pub(super) fn want(&mut self, broker: &Broker, key: PartitionKey, question: Option<Question>) {
-        let questions = self.of(broker).wanted.entry(key).or_default();
+    /// Adds the partition, and the `question` about its log if any, to the next query to `broker`.
+    pub(super) fn add_to_next_query(
+        &mut self,
+        broker: &Broker,
+        key: PartitionKey,
+        question: Option<Question>,
+    ) {
+        let questions = self.state_mut(broker).pending.entry(key).or_default();
         questions.extend(question.filter(|new| !questions.contains(new)));
     }
 
-    /// Forgets the registrations that have ended.
+    /// Forgets the brokers that are no longer registered, and the query state of ended epochs.
     pub(super) fn retain_registered(&mut self, view: &View<'_>) {
-        let epoch = |id| view.image.broker(id).map(|it| it.epoch);
-        self.brokers.retain(|id, it| epoch(*id) == Some(it.epoch));
-        self.starting.retain(|id, _| epoch(*id).is_some());
-        self.runs.retain(|id, _| epoch(*id).is_some());
+        let current_epoch = |id| view.image.broker(id).map(|broker| broker.epoch);
+        self.brokers
+            .retain(|id, state| current_epoch(*id) == Some(state.epoch));
+        self.starting_until
+            .retain(|id, _| current_epoch(*id).is_some());
+        self.unfenced_periods
+            .retain(|id, _| current_epoch(*id).is_some());
     }
 
-    pub(super) fn run(&self, id: NodeId) -> Run {
-        self.runs.get(&id).copied().unwrap_or_default()
+    pub(super) fn unfenced_period(&self, id: NodeId) -> UnfencedPeriod {
+        self.unfenced_periods.get(&id).copied().unwrap_or_default()
     }
 
-    pub(super) fn unfenced(&mut self, id: NodeId, now: Instant) {
-        self.runs.entry(id).or_default().begin(now);
+    pub(super) fn on_unfenced(&mut self, id: NodeId, now: Instant) {
+        self.unfenced_periods
+            .entry(id)
+            .or_default()
+            .on_unfenced(now);
     }
 
-    /// Whether a process of this fenced broker has lately shown that it wants to run.
+    /// Whether broker `id` is fenced, but its process has recently shown that it is starting up.
     pub(super) fn is_starting(&self, view: &View<'_>, id: NodeId) -> bool {
-        let until = self.starting.get(&id);
+        let until = self.starting_until.get(&id);
         until.is_some_and(|until| view.now.instant < *until)
             && view.image.broker(id).is_some_and(|broker| broker.fenced)
     }
 
-    pub(super) fn keeps_failing(&self, view: &View<'_>, broker: &Broker) -> bool {
-        self.known(broker).is_some_and(|source| {
-            matches!(source.access, Access::Failed(since, _)
-                if view.now.instant.since(since) >= UNREACHABLE_MS)
+    /// Whether the queries to `broker` have been failing for at least [`UNREACHABLE_MS`].
+    pub(super) fn is_failing_persistently(&self, view: &View<'_>, broker: &Broker) -> bool {
+        self.state(broker).is_some_and(|state| match state.access {
+            AccessState::Failing { since, .. } => view.now.instant.since(since) >= UNREACHABLE_MS,
+            _ => false,
         })
     }
 
-    /// Sends each idle broker a query for the wanted partitions. `answer` is `None` if the wait is
-    /// over, and otherwise has what the broker has answered so far.
-    pub(super) fn send<'a>(
+    /// Queues a query about the pending partitions for each broker that is ready for the next one.
+    /// `answer_state` tells what a broker has answered about a partition so far.
+    pub(super) fn queue_queries<'a>(
         &mut self,
         view: &View<'_>,
-        answer: impl Fn(&Broker, PartitionKey) -> Option<Option<&'a LogEnd>>,
+        answer_state: impl Fn(&Broker, PartitionKey) -> AnswerState<'a>,
     ) {
         let now = view.now.instant;
-        for (id, source) in &mut self.brokers {
-            let is_idle = source.next_query <= now && !source.wanted.is_empty();
-            let Some(broker) = view.image.broker(*id).filter(|_| is_idle) else {
+        for (id, state) in &mut self.brokers {
+            if now < state.next_query_at || state.pending.is_empty() {
+                continue;
+            }
+            let Some(broker) = view.image.broker(*id) else {
                 continue;
             };
-            let partitions = source.take_wanted(view, |key| answer(broker, key));
-            if let Some(query) = query(view, broker, partitions) {
-                source.next_query = now.plus_ms(ANSWER_MS);
-                self.queries.push(query);
+
+            let partitions = state.take_pending(view, |key| answer_state(broker, key));
+            if let Some(query) = build_comparison_query(view, broker, partitions) {
+                state.next_query_at = now.plus_ms(ANSWER_TIMEOUT_MS);
+                self.outgoing_queries.push(query);
             }
         }
     }
 
-    /// An election has taken place with the answers that it had.
-    pub(super) fn concluded(&mut self, view: &View<'_>, id: NodeId, key: PartitionKey) {
-        let (source, now) = (self.brokers.get_mut(&id), view.now.instant);
-        let Some(source) = source.filter(|source| source.throttled.contains(&key)) else {
+    /// Records that the election of partition `key` has taken place. Warns if a client quota has
+    /// kept the answer of broker `id` from it.
+    pub(super) fn on_election_concluded(&mut self, view: &View<'_>, id: NodeId, key: PartitionKey) {
+        let now = view.now.instant;
+        let Some(state) = self.brokers.get_mut(&id) else {
             return;
         };
-        source.throttled.remove(&key);
-        let before = source.missed_at.replace(now);
-        if before.is_none_or(|at| now.since(at) >= THROTTLED_MS) {
+        let was_throttled = state.throttled.remove(&key);
+        if !was_throttled {
+            return;
+        }
+
+        let previous_miss = state.missed_election_at.replace(now);
+        if previous_miss.is_none_or(|at| now.since(at) >= THROTTLED_MS) {
             tracing::warn!(
                 "Elections could not compare the logs of broker {id}: a client quota throttles \
                  the controller's queries; see `kraftd status`"
@@ -174,144 +207,197 @@ impl BrokerAccess {
         }
     }
 
-    /// For a heartbeat of an active broker. Tries the login and the rights on one of its replicas,
-    /// until they have worked once.
-    pub(super) fn test(&mut self, view: &View<'_>, broker: &Broker) {
-        if self.keeps_failing(view, broker) {
-            let run = self.runs.entry(broker.id).or_default();
-            run.beats_while_failing(broker, view.now.instant);
+    /// Called for each heartbeat of an active broker. Until our credentials and permissions are
+    /// known to work there, this queues an *access check*: a query about one of its replicas.
+    pub(super) fn check_access(&mut self, view: &View<'_>, broker: &Broker) {
+        let now = view.now.instant;
+        if self.is_failing_persistently(view, broker) {
+            let period = self.unfenced_periods.entry(broker.id).or_default();
+            period.on_heartbeat_while_failing(broker, now);
         }
-        let (source, now) = (self.of(broker), view.now.instant);
-        if source.access == Access::Works || source.next_test > now {
+
+        let state = self.state_mut(broker);
+        if state.access == AccessState::Works || state.next_check_at > now {
             return;
         }
-        let (image, start) = (view.committed, ScanPosition::default());
-        let denied = match &source.access {
-            Access::Denied(it) => image.partition(it.topic_id, it.index),
+
+        // After a denial, ask about the same partition again: ACLs differ between topics.
+        let image = view.committed;
+        let denied = match &state.access {
+            AccessState::Denied(partition) => image.partition(partition.topic_id, partition.index),
             _ => None,
         };
-        let any = || {
-            image
-                .partitions_with_isr_member_around(broker.id, start)
-                .next()
-        };
-        let denied = denied.filter(|it| it.state.replicas().contains(&broker.id.0));
-        let found = denied.or_else(|| Some(any()?.1));
+        let found = denied
+            .filter(|found| found.state.replicas().contains(&broker.id.0))
+            .or_else(|| {
+                let mut in_sync =
+                    image.partitions_with_isr_member_around(broker.id, ScanPosition::default());
+                in_sync.next().map(|(_, found)| found)
+            });
         let partition = found.map(|found| queried_partition(found, [Question::Details]));
-        let test = query(view, broker, Vec::from_iter(partition));
-        if matches!(source.access, Access::Failed(..)) {
-            source.tests = source.tests.min(DOUBLINGS_AFTER_FAILURE_MAX);
-        }
-        source.next_test = now.plus_ms(TEST_PAUSE_MS << source.tests);
-        source.tests = DOUBLINGS_MAX.min(source.tests + u32::from(test.is_some()));
-        self.queries.extend(test);
-    }
+        let query = build_comparison_query(view, broker, Vec::from_iter(partition));
 
-    /// Credentials or ACLs have changed.
-    pub(super) fn test_again(&mut self) {
-        for source in self.brokers.values_mut() {
-            (source.next_test, source.tests) = (Instant(0), 0);
+        if matches!(state.access, AccessState::Failing { .. }) {
+            state.check_doublings = state.check_doublings.min(CHECK_DOUBLINGS_WHILE_FAILING_MAX);
+        }
+        state.next_check_at = now.plus_ms(CHECK_BACKOFF_MS << state.check_doublings);
+        if let Some(query) = query {
+            state.check_doublings = CHECK_DOUBLINGS_MAX.min(state.check_doublings + 1);
+            self.outgoing_queries.push(query);
         }
     }
 
-    pub(super) fn answered(&mut self, view: &View<'_>, broker: &Broker, answer: &LogAnswer) {
+    /// Makes the next access check of each broker due at once, after credentials or ACLs changed.
+    pub(super) fn reset_check_backoffs(&mut self) {
+        for state in self.brokers.values_mut() {
+            state.next_check_at = Instant(0);
+            state.check_doublings = 0;
+        }
+    }
+
+    /// Updates the access state and the backoff of `broker` from the result of an access check or
+    /// of a query for a log comparison.
+    pub(super) fn on_comparison_answer(
+        &mut self,
+        view: &View<'_>,
+        broker: &Broker,
+        answer: &LogAnswer,
+    ) {
         let now = view.now.instant;
         if !matches!(answer.ends, Err(QueryFailure::Failed(_))) {
-            self.runs.entry(broker.id).or_default().answered(broker);
+            self.unfenced_periods
+                .entry(broker.id)
+                .or_default()
+                .on_answer(broker);
         }
-        let source = self.of(broker);
-        source.failures = if answer.ends.is_ok() {
-            0
+
+        let state = self.state_mut(broker);
+        if answer.ends.is_ok() {
+            state.consecutive_failures = 0;
         } else {
-            source.failures + 1
-        };
-        source.next_query = now.plus_ms(RETRY_MS_MAX.min(source.failures * RETRY_MS));
-        let access = match (&answer.ends, &source.access) {
-            (Err(QueryFailure::Failed(_)), Access::Refused(_)) => return,
-            (Err(QueryFailure::Failed(why)), Access::Failed(since, _)) => {
-                Access::Failed(*since, why.clone())
+            state.consecutive_failures += 1;
+        }
+        let backoff_ms =
+            RETRY_BACKOFF_MS_MAX.min(state.consecutive_failures * RETRY_BACKOFF_STEP_MS);
+        state.next_query_at = now.plus_ms(backoff_ms);
+
+        let access = match &answer.ends {
+            Err(QueryFailure::Failed(error)) => {
+                let since = match state.access {
+                    // A failed connection does not show that an earlier refusal has ended.
+                    AccessState::Refused(_) => return,
+                    AccessState::Failing { since, .. } => since,
+                    _ => now,
+                };
+                let error = error.clone();
+                AccessState::Failing { since, error }
             }
-            (Err(QueryFailure::Failed(why)), _) => Access::Failed(now, why.clone()),
-            (Err(refusal), old) => {
-                if !matches!(old, Access::Refused(_)) && SafeguardPolicy::of(view).compare_ms() > 0
-                {
+            Err(refusal) => {
+                let is_new = !matches!(state.access, AccessState::Refused(_));
+                if is_new && SafeguardPolicy::of(view).compare_ms() > 0 {
                     let id = broker.id;
                     tracing::warn!("Elections cannot compare the logs of broker {id}: {refusal}");
                 }
-                Access::Refused(refusal.clone())
+                AccessState::Refused(refusal.clone())
             }
-            (Ok(ends), _) => {
+            Ok(ends) => {
                 let mut results = answer.query.partitions.iter().zip(ends);
-                source.note_throttling(now, results.clone());
-                // Only details show the right to read.
+                state.adapt_to_throttling(now, results.clone());
+
+                // Only an answer with details shows that we have the permission to read.
                 let has_details = || ends.iter().flatten().any(|log| log.details.is_some());
-                match results.find(|(_, end)| **end == Err(NoLogEnd::Denied)) {
-                    Some((partition, _)) => Access::Denied(partition.clone()),
-                    None if has_details() => Access::Works,
-                    None if matches!(source.access, Access::Denied(_)) => return,
-                    None if source.has_worked => Access::Works,
-                    None => Access::Unknown,
+                match results.find(|(_, result)| **result == Err(NoLogEnd::Denied)) {
+                    Some((partition, _)) => AccessState::Denied(partition.clone()),
+                    None if has_details() => AccessState::Works,
+                    None if matches!(state.access, AccessState::Denied(_)) => return,
+                    None if state.has_worked => AccessState::Works,
+                    None => AccessState::Unknown,
                 }
             }
         };
-        if !matches!(access, Access::Failed(..)) {
-            source.has_worked = access == Access::Works;
+
+        if !matches!(access, AccessState::Failing { .. }) {
+            state.has_worked = access == AccessState::Works;
         }
-        source.access = access;
+        state.access = access;
     }
 
-    /// A sample shows when the access to a broker ends, and when it returns. It delays no query.
-    pub(super) fn sampled(&mut self, view: &View<'_>, broker: &Broker, answer: &LogAnswer) {
-        let (source, now, query) = (self.of(broker), view.now.instant, &answer.query);
-        // Samples also try listeners that elections do not use.
-        let is_usual = || {
-            listener(view.settings, broker)
-                .is_some_and(|it| it.host == query.host && it.port == query.port)
+    /// Updates the access state of `broker` from the result of a query of the sick-broker monitor.
+    /// Those show when access ends and when it returns, but do not affect any backoff.
+    pub(super) fn on_monitor_answer(
+        &mut self,
+        view: &View<'_>,
+        broker: &Broker,
+        answer: &LogAnswer,
+    ) {
+        let state = self.state_mut(broker);
+        let query = &answer.query;
+
+        // The monitor also tries listeners that elections do not use.
+        let is_from_election_listener = || {
+            query_listener(view.settings, broker)
+                .is_some_and(|listener| listener.host == query.host && listener.port == query.port)
         };
-        match (&answer.ends, &source.access) {
-            (Ok(_), Access::Failed(..)) if source.has_worked => source.access = Access::Works,
-            (Err(QueryFailure::Failed(why)), Access::Works) => {
-                source.access = Access::Failed(now, why.clone())
+        match (&answer.ends, &state.access) {
+            (Ok(_), AccessState::Failing { .. }) if state.has_worked => {
+                state.access = AccessState::Works;
             }
-            (Err(failure), _) if failure.is_refusal() && is_usual() => {
-                (source.access, source.has_worked) = (Access::Refused(failure.clone()), false);
+            (Err(QueryFailure::Failed(error)), AccessState::Works) => {
+                state.access = AccessState::Failing {
+                    since: view.now.instant,
+                    error: error.clone(),
+                };
+            }
+            (Err(failure), _) if failure.is_refusal() && is_from_election_listener() => {
+                state.access = AccessState::Refused(failure.clone());
+                state.has_worked = false;
             }
             _ => {}
         }
     }
 
-    /// Where the broker takes queries, once login and rights have worked there.
+    /// The listener for queries to `broker`, provided that queries are enabled, and that our
+    /// credentials and permissions have worked there.
     pub(super) fn verified_listener<'a>(
         &self,
         view: &View<'_>,
         broker: &'a Broker,
     ) -> Option<&'a Endpoint> {
-        let has_worked = self.known(broker).is_some_and(|source| source.has_worked);
-        (has_worked && SafeguardPolicy::of(view).sends_queries())
-            .then(|| listener(view.settings, broker))?
+        let has_worked = self.state(broker).is_some_and(|state| state.has_worked);
+        if has_worked && SafeguardPolicy::of(view).sends_queries() {
+            query_listener(view.settings, broker)
+        } else {
+            None
+        }
     }
 
-    /// What keeps the controller from querying this broker.
-    pub(super) fn obstacle(&self, view: &View<'_>, broker: &Broker) -> Option<(NoteKind, String)> {
-        if listener(view.settings, broker).is_none() {
-            let name = view.settings.static_configs.get(BROKER_CLIENT_LISTENER);
-            return Some((
-                NoteKind::NoListener,
-                name.map(|it| quote(it).to_string()).unwrap_or_default(),
-            ));
+    /// What keeps the controller from querying `broker`, as the kind and the text of a note for
+    /// `kraftd status`. `None` if no problem is known.
+    pub(super) fn access_problem(
+        &self,
+        view: &View<'_>,
+        broker: &Broker,
+    ) -> Option<(NoteKind, String)> {
+        if query_listener(view.settings, broker).is_none() {
+            let configured = view.settings.static_configs.get(BROKER_CLIENT_LISTENER);
+            let name = configured.map(|name| quote(name).to_string());
+            return Some((NoteKind::NoListener, name.unwrap_or_default()));
         }
-        let source = self.known(broker)?;
+
+        let state = self.state(broker)?;
         let is_recent = |at| view.now.instant.since(at) < QUOTA_NOTE_MS;
-        match &source.access {
-            Access::Denied(it) => Some((NoteKind::QueryDenied, it.topic.to_string())),
-            Access::Refused(QueryFailure::Unidentified) => {
+        match &state.access {
+            AccessState::Denied(partition) => {
+                Some((NoteKind::QueryDenied, partition.topic.to_string()))
+            }
+            AccessState::Refused(QueryFailure::Unidentified) => {
                 Some((NoteKind::Unidentified, String::new()))
             }
-            Access::Refused(why) => Some((NoteKind::QueryRejected, why.to_string())),
-            Access::Failed(_, why) if self.keeps_failing(view, broker) => {
-                Some((NoteKind::QueryFailed, why.clone()))
+            AccessState::Refused(refusal) => Some((NoteKind::QueryRejected, refusal.to_string())),
+            AccessState::Failing { error, .. } if self.is_failing_persistently(view, broker) => {
+                Some((NoteKind::QueryFailed, error.clone()))
             }
-            _ if source.missed_at.is_some_and(is_recent) => {
+            _ if state.missed_election_at.is_some_and(is_recent) => {
                 Some((NoteKind::QueryThrottled, String::new()))
             }
             _ => None,
@@ -319,29 +405,55 @@ impl BrokerAccess {
     }
 }
 
-impl Source {
-    /// The partitions of the next query.
-    fn take_wanted<'a>(
+impl BrokerQueryState {
+    const fn new(epoch: BrokerEpoch) -> Self {
+        Self {
+            epoch,
+            access: AccessState::Unknown,
+            has_worked: false,
+            pending: BTreeMap::new(),
+            throttled: BTreeSet::new(),
+            detailed_partitions_max: PARTITIONS_PER_QUERY_MAX,
+            throttled_until: Instant(0),
+            missed_election_at: None,
+            next_query_at: Instant(0),
+            consecutive_failures: 0,
+            next_check_at: Instant(0),
+            check_doublings: 0,
+        }
+    }
+
+    /// Removes as many partitions from `pending` as fit into one query, and returns those about
+    /// which the broker has something new to answer.
+    fn take_pending<'a>(
         &mut self,
         view: &View<'_>,
-        answer: impl Fn(PartitionKey) -> Option<Option<&'a LogEnd>>,
+        answer_state: impl Fn(PartitionKey) -> AnswerState<'a>,
     ) -> Vec<QueriedPartition> {
-        let (mut detailed_left, until) = self.quota;
-        if until <= view.now.instant {
-            detailed_left = PARTITIONS_MAX;
+        let mut detailed_left = self.detailed_partitions_max;
+        if self.throttled_until <= view.now.instant {
+            detailed_left = PARTITIONS_PER_QUERY_MAX;
             self.throttled.clear();
         }
+
         let mut partitions = Vec::new();
-        while partitions.len() < PARTITIONS_MAX
-            && detailed_left > 0
-            && let Some((key, questions)) = self.wanted.pop_first()
-        {
-            let Some((log, found)) = answer(key).zip(view.image.find(key)) else {
+        while partitions.len() < PARTITIONS_PER_QUERY_MAX && detailed_left > 0 {
+            let Some((key, questions)) = self.pending.pop_first() else {
+                break;
+            };
+            let previous_answer = match answer_state(key) {
+                AnswerState::NotNeeded => continue,
+                AnswerState::Unanswered => None,
+                AnswerState::Answered(log) => Some(log),
+            };
+            let Some(found) = view.image.find(key) else {
                 continue;
             };
-            let answered = || log.into_iter().flat_map(LogEnd::answered);
+
+            // The new answer replaces the previous one, so the query repeats the old questions.
+            let answered = || previous_answer.into_iter().flat_map(LogEnd::answered);
             let is_new = |question: &Question| answered().all(|known| known != *question);
-            if log.is_none() || questions.iter().any(is_new) {
+            if previous_answer.is_none() || questions.iter().any(is_new) {
                 detailed_left -= usize::from(!questions.is_empty());
                 partitions.push(queried_partition(found, answered().chain(questions)));
             }
@@ -349,60 +461,77 @@ impl Source {
         partitions
     }
 
-    /// A broker throttles the same query again, so the next one has half of the questions.
-    fn note_throttling<'a>(
+    /// Records which partitions the broker has throttled. It would throttle the same query again,
+    /// so the next query has questions for only half as many partitions.
+    fn adapt_to_throttling<'a>(
         &mut self,
         now: Instant,
         results: impl Iterator<Item = (&'a QueriedPartition, &'a Result<LogEnd, NoLogEnd>)>,
     ) {
-        let mut count = 0_usize;
+        let mut throttled_count = 0_usize;
         for (partition, result) in results {
             let key = PartitionKey::new(partition.topic_id, partition.index);
             if *result == Err(NoLogEnd::Throttled) {
-                count += 1;
+                throttled_count += 1;
                 self.throttled.insert(key);
             } else if partition.questions.is_some() {
                 self.throttled.remove(&key);
             }
         }
-        if count > 0 {
-            self.quota = (count.div_ceil(2), now.plus_ms(THROTTLED_MS));
-            // A single partition cannot be halved; only time frees the quota.
-            self.next_query = now.plus_ms(if count == 1 { RETRY_MS_MAX } else { RETRY_MS });
+        if throttled_count == 0 {
+            return;
         }
+
+        self.detailed_partitions_max = throttled_count.div_ceil(2);
+        self.throttled_until = now.plus_ms(THROTTLED_MS);
+
+        // A single partition cannot be halved; only time frees the quota.
+        let backoff_ms = if throttled_count == 1 {
+            RETRY_BACKOFF_MS_MAX
+        } else {
+            RETRY_BACKOFF_STEP_MS
+        };
+        self.next_query_at = now.plus_ms(backoff_ms);
     }
 }
 
-/// A partition for a query. Without `questions`, the answer has no details.
+/// Builds the entry for one partition in a query to a broker. Without `questions`, the broker is
+/// asked only for offsets, and not for details of the log.
 pub fn queried_partition(
     found: FoundPartition<'_>,
     questions: impl IntoIterator<Item = Question>,
 ) -> QueriedPartition {
-    let (topic, index, partition) = (found.topic, found.index, found.state);
-    let mut all = None;
+    let topic = found.topic;
+    let mut collected = None;
     for question in questions {
-        let new = || Questions {
+        let collected = collected.get_or_insert_with(|| Questions {
             cleanup: Cleanup::of_topic(|key| topic.config()?.get(key)),
             ..Questions::default()
-        };
-        all.get_or_insert_with(new).add(question);
+        });
+        collected.add(question);
     }
+
     QueriedPartition {
         topic: topic.shared_name(),
         topic_id: topic.id(),
-        index,
-        leader_epoch: partition.leader_epoch(),
-        questions: all.map(Box::new),
+        index: found.index,
+        leader_epoch: found.state.leader_epoch(),
+        questions: collected.map(Box::new),
     }
 }
 
-/// `None` without partitions or a listener.
-fn query(view: &View<'_>, broker: &Broker, partitions: Vec<QueriedPartition>) -> Option<LogQuery> {
-    let listener = listener(view.settings, broker)?;
+/// Builds a query for the start and end offsets of `partitions`, and for their questions. Returns
+/// `None` if there are no partitions, or if the broker has no listener for queries.
+fn build_comparison_query(
+    view: &View<'_>,
+    broker: &Broker,
+    partitions: Vec<QueriedPartition>,
+) -> Option<LogQuery> {
+    let listener = query_listener(view.settings, broker)?;
     build_query(broker, listener, Wanted::Extents, partitions)
 }
 
-/// `None` without partitions.
+/// Builds a query to `listener` of `broker`. Returns `None` if there are no `partitions`.
 pub(in crate::controller) fn build_query(
     broker: &Broker,
     listener: &Endpoint,
@@ -420,11 +549,12 @@ pub(in crate::controller) fn build_query(
     })
 }
 
-/// The configured listener of the broker, or without that key its first PLAINTEXT listener.
-pub(super) fn listener<'a>(settings: &Settings, broker: &'a Broker) -> Option<&'a Endpoint> {
-    let name = settings.static_configs.get(BROKER_CLIENT_LISTENER);
-    broker.endpoints.iter().find(|it| match name {
-        Some(name) => it.name.eq_ignore_ascii_case(name.trim()),
-        None => it.security_protocol == SecurityProtocol::Plaintext.id(),
+/// The listener of `broker` that the controller queries: the one that
+/// `kraftd.broker.client.listener` names, or without that config the first PLAINTEXT listener.
+pub(super) fn query_listener<'a>(settings: &Settings, broker: &'a Broker) -> Option<&'a Endpoint> {
+    let configured = settings.static_configs.get(BROKER_CLIENT_LISTENER);
+    broker.endpoints.iter().find(|endpoint| match configured {
+        Some(name) => endpoint.name.eq_ignore_ascii_case(name.trim()),
+        None => endpoint.security_protocol == SecurityProtocol::Plaintext.id(),
     })
 }

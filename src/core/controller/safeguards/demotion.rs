@@ -1,4 +1,5 @@
-//! Demoted brokers hand over the partitions that another replica can lead, a slice in each step.
+//! Moves the leaders of the brokers in `kraftd.demoted.brokers` to other ISR members, a bounded
+//! number in each controller step.
 
 use super::{DecisionDraft, SafeguardPolicy};
 use crate::controller::View;
@@ -8,72 +9,83 @@ use crate::image::ScanPosition;
 use crate::types::format::list;
 use crate::types::{Instant, NodeId};
 
-/// A replica that catches up can take over after at most this time.
-const PERIOD_MS: u64 = 1_000;
+/// The interval between two scans of the partitions that demoted brokers still lead. A replica that
+/// rejoins the ISR takes over within this time.
+const SCAN_INTERVAL_MS: u64 = 1_000;
 
+/// The progress of the repeated scan over the partitions that demoted brokers lead.
 #[derive(Debug, Default)]
-pub(in crate::controller) struct Demotion {
-    /// At once for a new controller, and after each change of a configuration.
+pub(in crate::controller) struct BrokerDemotion {
+    /// When the next step runs: at once on a new controller, and after each config change.
     pub(in crate::controller) due: Instant,
-    known: Vec<i32>,
-    /// The index in `known`, and the position in its partitions.
-    next: (usize, ScanPosition),
+    /// The ids of the demoted brokers as of the last step.
+    demoted: Vec<i32>,
+    /// The index in `demoted` of the broker whose partitions the next step scans.
+    broker_index: usize,
+    /// Where the scan of that broker's partitions continues.
+    position: ScanPosition,
 }
 
-impl Demotion {
-    /// Without a demotion, no step is needed.
-    pub(in crate::controller) fn skip_if_idle(&mut self, view: &View<'_>) {
+impl BrokerDemotion {
+    /// Cancels a due step if no broker is demoted, and none was at the last step.
+    pub(in crate::controller) fn cancel_step_if_idle(&mut self, view: &View<'_>) {
         if self.due <= view.now.instant
-            && self.known.is_empty()
+            && self.demoted.is_empty()
             && SafeguardPolicy::of(view).demoted().ids().next().is_none()
         {
             self.due = Instant::NEVER;
         }
     }
 
-    /// Returns whether a demotion has ended.
+    /// Adds the next batch of leader changes to `draft`. Returns whether the operator has ended a
+    /// broker's demotion since the last step.
     pub(in crate::controller) fn step(
         &mut self,
         view: &View<'_>,
-        records: &mut DecisionDraft<'_>,
+        draft: &mut DecisionDraft<'_>,
     ) -> bool {
-        let (rules, elections) = (
-            Rules::new(SafeguardPolicy::of(view)),
-            Elections::new(view, ElectionType::Preferred),
-        );
-        let ids = Vec::from_iter(rules.demoted.ids());
-        let has_ended = self.known.iter().any(|id| !ids.contains(id));
-        if ids != self.known {
-            tracing::info!("Demoted brokers: [{}]", list(&ids));
-            (self.known, self.next) = (ids, Default::default());
-        }
         let now = view.now.instant;
-        let Some(&id) = self.known.get(self.next.0) else {
+        let rules = Rules::new(SafeguardPolicy::of(view));
+        let elections = Elections::new(view, ElectionType::Preferred);
+
+        let configured = Vec::from_iter(rules.demoted.ids());
+        let has_demotion_ended = self.demoted.iter().any(|id| !configured.contains(id));
+        if configured != self.demoted {
+            tracing::info!("Demoted brokers: [{}]", list(&configured));
+            self.demoted = configured;
+            self.broker_index = 0;
+            self.position = ScanPosition::default();
+        }
+
+        let Some(&id) = self.demoted.get(self.broker_index) else {
             self.due = Instant::NEVER;
-            return has_ended;
+            return has_demotion_ended;
         };
+
         self.due = now;
         for (position, found) in view
             .image
-            .partitions_with_leader_from(NodeId(id), self.next.1)
+            .partitions_with_leader_from(NodeId(id), self.position)
         {
-            if records.len() >= view.settings.slice {
-                self.next.1 = position;
-                return has_ended;
+            if draft.len() >= view.settings.slice {
+                self.position = position;
+                return has_demotion_ended;
             }
-            let can_lead =
-                |it: &i32| !rules.demoted.contains(*it) && rules.image.may_lead(found.state, *it);
-            if found.state.isr().iter().any(can_lead) {
-                records.add(elections.elect(found));
+
+            let can_take_over = |member: &i32| {
+                !rules.demoted.contains(*member) && rules.image.may_lead(found.state, *member)
+            };
+            if found.state.isr().iter().any(can_take_over) {
+                draft.add(elections.elect(found));
             }
         }
-        self.next = (
-            (self.next.0 + 1) % self.known.len(),
-            ScanPosition::default(),
-        );
-        if self.next.0 == 0 {
-            self.due = now.plus_ms(PERIOD_MS);
+
+        // The next broker follows at once, and the next scan of all brokers after the interval.
+        self.broker_index = (self.broker_index + 1) % self.demoted.len();
+        self.position = ScanPosition::default();
+        if self.broker_index == 0 {
+            self.due = now.plus_ms(SCAN_INTERVAL_MS);
         }
-        has_ended
+        has_demotion_ended
     }
 }

@@ -1,13 +1,16 @@
-//! The records of a decision, together with the elections that they defer.
+//! Collects the records of one controller decision, together with the elections that it defers.
 
 use std::ops::{Deref, DerefMut};
 
-use super::log_comparison::doubts::{ComparisonGate, DeferredElection};
+use super::log_comparison::gate::{ComparisonGate, DeferredElection};
 use crate::controller::partitions::partition_change::{Change, Changed};
 use crate::records::{Record, VersionedRecord};
 
-/// A rule gets the records only from `finish`, which also starts the waits. So a rule that drops
-/// its records drops their deferrals too. In the default draft, no election waits.
+/// The records that a handler has produced so far, and the elections that it has deferred for a log
+/// comparison. In a `default()` draft, no election is deferred.
+///
+/// A handler gets its records only from `Safeguards::finish`, which also starts the comparisons. So
+/// a handler that drops its records drops the deferred elections too.
 #[derive(Default)]
 pub(in crate::controller) struct DecisionDraft<'a> {
     pub(super) gate: Option<ComparisonGate<'a>>,
@@ -16,35 +19,39 @@ pub(in crate::controller) struct DecisionDraft<'a> {
 }
 
 impl DecisionDraft<'_> {
-    /// The result of a change, which is not part of this draft yet.
+    /// Computes the record or the deferred election that `change` leads to, without adding it to
+    /// this draft.
     pub(in crate::controller) fn compute(&self, change: Change<'_>) -> Changed {
         change.record(self.gate.as_ref())
     }
 
+    /// Adds a result of [`Self::compute`] to this draft.
     pub(in crate::controller) fn keep(&mut self, changed: Changed) {
         self.records.extend(changed.record);
         self.deferred.extend(changed.deferred);
     }
 
-    /// Returns the record, unless nothing changes.
+    /// Computes `change` and adds the result. Returns the new record, or `None` if there is none.
     pub(in crate::controller) fn add(
         &mut self,
         change: Change<'_>,
     ) -> Option<&mut VersionedRecord> {
-        let count = self.len();
+        let index = self.len();
         self.keep(self.compute(change));
-        self.records.get_mut(count)
+        self.records.get_mut(index)
     }
 
-    /// Adds the change of a partition without a leader, but its record only if that elects one.
+    /// Tries an election for a leaderless partition. Adds the record of `change` only if it elects
+    /// a leader; a deferred election is added in any case.
     pub(in crate::controller) fn add_election(&mut self, change: Change<'_>) {
-        let elects = |written: &VersionedRecord| match &written.record {
+        let elects_leader = |written: &VersionedRecord| match &written.record {
             Record::PartitionChange(record) => record.leader >= 0,
             _ => false,
         };
+
         let Changed { record, deferred } = self.compute(change);
         self.keep(Changed {
-            record: record.filter(elects),
+            record: record.filter(elects_leader),
             deferred,
         });
     }

@@ -1,22 +1,26 @@
-//! Orders the replicas, takes Kafka's choice, and decides whether the election waits.
+//! Applies the safeguards to Kafka's election of a partition leader: ranks demoted and sick brokers
+//! last, and decides whether the election must wait for a log comparison.
 
 use std::borrow::Cow;
 
-use super::log_comparison::doubts::ComparisonGate;
+use super::log_comparison::gate::ComparisonGate;
 use crate::controller::partitions::election::{Choice, Claim, Election, Proposed, kafka_choice};
 use crate::controller::partitions::rules::Rules;
 use crate::image::FoundPartition;
 use crate::types::NodeId;
 
+/// Whether and when the replica that an election has chosen becomes the partition's leader.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::controller) enum ElectionOutcome {
     Now(Choice),
-    /// The partition has no leader until the logs of its replicas are compared.
+    /// The partition has no leader until the logs of its replicas have been compared.
     AfterComparison(Choice),
+    /// No replica can lead.
     Offline,
 }
 
-/// Kafka's choice, with the demoted and then the sick brokers at the end of the replicas.
+/// The replica that Kafka would elect if the demoted brokers, and after them the sick ones, were at
+/// the end of the partition's replica list.
 pub(in crate::controller) fn choose_leader(
     rules: Rules<'_>,
     partition: &Proposed<'_>,
@@ -24,25 +28,29 @@ pub(in crate::controller) fn choose_leader(
     may_lead: impl Fn(i32) -> bool,
 ) -> Option<Choice> {
     let mut order = Cow::Borrowed(partition.replicas);
-    if rules.demoted.0.or(rules.sick.0).is_some() {
+    if rules.demoted.is_set() || rules.sick.is_set() {
         order.to_mut().sort_by_key(|id| rules.rank(*id));
     }
     if kind != Election::Preferred {
         return kafka_choice(partition, &order, kind, may_lead);
     }
-    // A demoted leader yields to any member, not only to the first replica.
-    if rules.demoted.contains(partition.leader)
-        && let vacant = (Proposed {
+
+    // A demoted leader yields to any in-sync or eligible replica, not only to the preferred one.
+    if rules.demoted.contains(partition.leader) {
+        let leaderless = Proposed {
             leader: NodeId::NONE.0,
             ..*partition
-        })
-        && let Some(other) = kafka_choice(&vacant, &order, kind, &may_lead)
-        && other.claim == Claim::Member
-        && !rules.demoted.contains(other.broker)
-    {
-        return Some(other);
+        };
+        if let Some(successor) = kafka_choice(&leaderless, &order, kind, &may_lead)
+            && successor.claim == Claim::Member
+            && !rules.demoted.contains(successor.broker)
+        {
+            return Some(successor);
+        }
     }
-    // A sick leader is on trial, or has no successor that is well.
+
+    // A quarantined broker leads only on probation, or for lack of a healthy successor. A preferred
+    // election must not take that partition away.
     let kind = if rules.sick.contains(partition.leader) {
         Election::Online
     } else {
@@ -52,8 +60,9 @@ pub(in crate::controller) fn choose_leader(
 }
 
 impl ElectionOutcome {
-    /// `replicas` are those after the change. Without a gate, no election waits.
-    pub(in crate::controller) fn of(
+    /// Determines whether `choice` leads at once. `replicas` are the partition's replicas after the
+    /// change. Without a `gate`, no election waits for a log comparison.
+    pub(in crate::controller) fn from_choice(
         choice: Option<Choice>,
         gate: Option<&ComparisonGate<'_>>,
         found: FoundPartition<'_>,
@@ -62,12 +71,14 @@ impl ElectionOutcome {
         let Some(choice) = choice else {
             return Self::Offline;
         };
-        let waits = |gate: &ComparisonGate<'_>| {
-            gate.is_doubtful(found, replicas, choice) && gate.can_compare(found)
+
+        let needs_comparison = |gate: &ComparisonGate<'_>| {
+            gate.may_lack_committed_messages(found, replicas, choice) && gate.can_compare(found)
         };
-        match choice.broker != found.state.leader() && gate.is_some_and(waits) {
-            true => Self::AfterComparison(choice),
-            false => Self::Now(choice),
+        if choice.broker != found.state.leader() && gate.is_some_and(needs_comparison) {
+            Self::AfterComparison(choice)
+        } else {
+            Self::Now(choice)
         }
     }
 }

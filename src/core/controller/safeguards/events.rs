@@ -1,18 +1,21 @@
-//! The state of all safeguards, and what each event means to them.
+//! The interface between the controller and the safeguards: passes each event to those that use it.
+//!
+//! `on_*` methods are notifications. `decide_*` methods update state too, and return a decision
+//! that the caller must follow. `is_*` methods change nothing.
 
 use std::collections::BTreeMap;
 
 use super::crash_detection::ports::PortProber;
-use super::crash_detection::{CrashSignal, Crashes};
-use super::demotion::Demotion;
+use super::crash_detection::{CrashDetector, CrashSignal};
+use super::demotion::BrokerDemotion;
 use super::draft::DecisionDraft;
-use super::log_comparison::comparator::Comparator;
-use super::log_comparison::{ComparisonCounts, Comparisons};
-use super::replaced_disks::{DirectoryRefusal, NewDisks, ReplacedDiskRule};
-use super::second_process::SecondProcesses;
-use super::shutdown_guard::ShutdownGuard;
+use super::log_comparison::comparator::LogComparator;
+use super::log_comparison::{ComparisonCounts, ElectionWriter, LogComparisons};
+use super::replaced_disks::{DirectoryRefusal, PendingDirectoryReports, ReplacedDiskRule};
+use super::second_process::SecondProcessDetector;
+use super::shutdown_guard::{ShutdownDecision, ShutdownGuard};
 use super::sick_brokers::{IsrDecision, SickBrokerSafeguard, UnfenceDecision};
-use super::wait_for_sync::Readiness;
+use super::wait_for_sync::CatchUpTracker;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::unfinished::{Results, WorkQueue};
 use crate::controller::{Request, Settings, View};
@@ -22,100 +25,109 @@ use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::types::log_end::{LogAnswer, LogQuery};
 use crate::types::{Instant, NodeId, Uuid};
 
+/// The in-memory state of all safeguards on the active controller.
 pub struct Safeguards {
-    pub(super) crashes: Crashes,
-    pub(super) guard: ShutdownGuard,
-    pub(super) new_disks: NewDisks,
-    pub(super) second_processes: SecondProcesses,
-    pub(super) comparisons: Comparisons,
-    pub(super) sickness: SickBrokerSafeguard,
-    /// See [`Self::note_principal`].
-    pub(super) ordinary_users: BTreeMap<NodeId, String>,
-    demotion: Demotion,
-    readiness: Readiness,
+    pub(super) crash_detector: CrashDetector,
+    pub(super) shutdown_guard: ShutdownGuard,
+    pub(super) directory_reports: PendingDirectoryReports,
+    pub(super) second_processes: SecondProcessDetector,
+    pub(super) comparisons: LogComparisons,
+    pub(super) sick_brokers: SickBrokerSafeguard,
+    /// The principals of the brokers that are no super users, and that the first ACL on the cluster
+    /// could therefore lock out.
+    pub(super) non_super_principals: BTreeMap<NodeId, String>,
+    demotion: BrokerDemotion,
+    catch_up: CatchUpTracker,
 }
 
-/// The state of a broker after its heartbeat.
+/// The state of a broker after the controller has decided on its heartbeat.
 #[derive(Clone, Copy)]
 pub(in crate::controller) struct HeartbeatOutcome {
     pub is_fenced: bool,
-    /// It is fenced, but wants to run.
+    /// The broker is still fenced, but is starting up and not shutting down.
     pub is_starting: bool,
-    /// This heartbeat has unfenced it.
-    pub has_returned: bool,
+    /// This heartbeat has unfenced the broker.
+    pub is_newly_unfenced: bool,
 }
 
-/// What a periodic step has done.
+/// What a periodic step of the safeguards means for the controller's other periodic tasks.
 #[derive(Clone, Copy, Default)]
-pub(in crate::controller) struct Turn {
-    /// No other task may run in this step.
-    pub is_used: bool,
-    /// A broker may have its leaders back.
+pub(in crate::controller) struct PeriodicStepOutcome {
+    /// A safeguard has used this step, so no other task may run in it.
+    pub has_used_step: bool,
+    /// A broker may get its leaders back, so a round of preferred elections should start.
     pub needs_preferred_round: bool,
 }
 
-/// For the node.
+/// The methods that the node calls to exchange probes and queries with the network.
 impl Safeguards {
-    /// Continues with what this node knew as a standby controller. `seen` have fetched since its
-    /// election.
-    pub fn take_over(&mut self, ports: PortProber, seen: &[NodeId], now: Instant) {
-        self.crashes.take_over(ports, now);
-        seen.iter().for_each(|id| self.crashes.fetched(*id));
-    }
-
-    /// Has the probes to send, and outlasts the leadership.
-    pub const fn ports(&mut self) -> &mut PortProber {
-        &mut self.crashes.ports
-    }
-
-    /// A node has fetched the metadata log.
-    pub fn fetched(&mut self, id: NodeId, now: Instant) {
-        self.crashes.fetched(id);
-        self.comparisons.fetched(id, now);
-    }
-
-    /// The queries of elections. The shell passes each answer to [`Self::answer`].
-    pub fn take_queries(&mut self) -> Vec<LogQuery> {
-        self.comparisons.take_queries()
-    }
-
-    /// The same for the queries that find sick brokers.
-    pub fn take_samples(&mut self) -> Vec<LogQuery> {
-        self.sickness.take_queries()
-    }
-
-    pub fn answer(&mut self, view: &View<'_>, answer: &LogAnswer) {
-        self.comparisons.answered(view, answer);
-        self.sickness.on_answer(view, answer);
-    }
-
-    /// Adds the compared elections since the last call.
-    pub fn add_tally_to(&mut self, total: &mut ComparisonCounts) {
-        self.comparisons.add_tally_to(total);
-    }
-}
-
-/// For the rules of requests.
-impl Safeguards {
-    pub(in crate::controller) fn new(settings: &Settings, image: &Image, now: Instant) -> Self {
-        Self {
-            crashes: Crashes::default(),
-            guard: ShutdownGuard::default(),
-            new_disks: NewDisks::default(),
-            second_processes: SecondProcesses::default(),
-            comparisons: Comparisons::new(settings, image, now),
-            sickness: SickBrokerSafeguard::new(settings, image),
-            ordinary_users: BTreeMap::new(),
-            demotion: Demotion::default(),
-            readiness: Readiness::default(),
+    /// Takes over the `prober` that this node used as a standby controller. `fetchers` are the
+    /// nodes that have fetched the metadata log since this node became the Raft leader.
+    pub fn take_over(&mut self, prober: PortProber, fetchers: &[NodeId], now: Instant) {
+        self.crash_detector.take_over(prober, now);
+        for id in fetchers {
+            self.crash_detector.on_metadata_fetch(*id);
         }
     }
 
-    /// From now on, no election waits.
-    pub(in crate::controller) const fn never_compare(&mut self) {
-        self.comparisons.turn_off();
+    /// The prober of the brokers' ports. The node sends its probes, and takes it back when it stops
+    /// being the active controller.
+    pub const fn port_prober(&mut self) -> &mut PortProber {
+        &mut self.crash_detector.prober
     }
 
+    /// Records that node `id` has fetched the metadata log, which shows that its process runs.
+    pub fn on_metadata_fetch(&mut self, id: NodeId, now: Instant) {
+        self.crash_detector.on_metadata_fetch(id);
+        self.comparisons.on_metadata_fetch(id, now);
+    }
+
+    /// Takes the queries that the log comparison wants sent to brokers. The caller passes each
+    /// answer to [`Self::on_answer`].
+    pub fn take_comparison_queries(&mut self) -> Vec<LogQuery> {
+        self.comparisons.take_queries()
+    }
+
+    /// Takes the queries that the detection of sick brokers wants sent to brokers. The caller
+    /// passes each answer to [`Self::on_answer`].
+    pub fn take_monitor_queries(&mut self) -> Vec<LogQuery> {
+        self.sick_brokers.take_queries()
+    }
+
+    /// Records a broker's answer to a query about its logs, or the failure of that query.
+    pub fn on_answer(&mut self, view: &View<'_>, answer: &LogAnswer) {
+        self.comparisons.on_answer(view, answer);
+        self.sick_brokers.on_answer(view, answer);
+    }
+
+    /// Adds the counts of the log comparisons that have ended since the last call to `total`.
+    pub fn drain_comparison_counts_into(&mut self, total: &mut ComparisonCounts) {
+        self.comparisons.drain_counts_into(total);
+    }
+}
+
+/// The methods that the handlers of requests call.
+impl Safeguards {
+    pub(in crate::controller) fn new(settings: &Settings, image: &Image, now: Instant) -> Self {
+        Self {
+            crash_detector: CrashDetector::default(),
+            shutdown_guard: ShutdownGuard::default(),
+            directory_reports: PendingDirectoryReports::default(),
+            second_processes: SecondProcessDetector::default(),
+            comparisons: LogComparisons::new(settings, image, now),
+            sick_brokers: SickBrokerSafeguard::new(settings, image),
+            non_super_principals: BTreeMap::new(),
+            demotion: BrokerDemotion::default(),
+            catch_up: CatchUpTracker::default(),
+        }
+    }
+
+    /// Makes all later elections take place at once, without a log comparison.
+    pub(in crate::controller) const fn disable_log_comparison(&mut self) {
+        self.comparisons.disable();
+    }
+
+    /// Creates the empty draft to which a handler adds its changes. [`Self::finish`] completes it.
     pub(in crate::controller) fn draft<'a>(&self, view: &View<'a>) -> DecisionDraft<'a> {
         DecisionDraft {
             gate: self.comparisons.gate(view),
@@ -123,23 +135,25 @@ impl Safeguards {
         }
     }
 
-    /// The deferred elections begin to wait. The caller must write the returned records.
+    /// Starts the log comparisons for the elections that `draft` has deferred, and returns the
+    /// draft's records. The caller must write them.
     pub(in crate::controller) fn finish(
         &mut self,
         view: &View<'_>,
         draft: DecisionDraft<'_>,
     ) -> Vec<VersionedRecord> {
         if !draft.deferred.is_empty() {
-            let comparator = Comparator::new(view, &self.new_disks);
+            let comparator = LogComparator::new(view, &self.directory_reports);
             for deferred in draft.deferred {
-                self.comparisons.add(&comparator, deferred);
+                self.comparisons.start_waiting(&comparator, deferred);
             }
         }
         draft.records
     }
 
-    /// Before the decision on any request.
-    pub(in crate::controller) fn request(&mut self, view: &View<'_>, request: &Request) {
+    /// Called before the controller handles any request. Schedules a new check of the demoted
+    /// brokers or of our access to the brokers, if the request can change these.
+    pub(in crate::controller) fn on_request(&mut self, view: &View<'_>, request: &Request) {
         match request {
             Request::AlterConfigs(_) | Request::IncrementalAlterConfigs(_) => {
                 self.demotion.due = view.now.instant;
@@ -147,145 +161,166 @@ impl Safeguards {
             Request::CreateAcls(_)
             | Request::DeleteAcls(_)
             | Request::AlterUserScramCredentials(_) => {
-                self.comparisons.access.test_again();
+                self.comparisons.access.reset_check_backoffs();
             }
             _ => {}
         }
     }
 
-    /// Before the decision. Returns false if a fenced broker must stay so.
-    pub(in crate::controller) fn heartbeat(
+    /// Passes a heartbeat to the safeguards before Kafka's state machine handles it, and decides
+    /// whether the heartbeat may unfence the broker.
+    pub(in crate::controller) fn decide_heartbeat(
         &mut self,
         view: &View<'_>,
         broker: &Broker,
         request: &BrokerHeartbeatRequest,
-    ) -> bool {
+    ) -> UnfenceDecision {
         if broker.is_active() {
-            self.comparisons.on_heartbeat(view, broker);
+            self.comparisons.on_active_heartbeat(view, broker);
         }
         self.second_processes
             .on_heartbeat(view, broker, &request.offline_log_dirs);
         if !request.want_shut_down {
-            self.guard.forget(broker.id);
+            self.shutdown_guard.on_shutdown_not_wanted(broker.id);
         }
-        let (access, offset) = (&self.comparisons.access, request.current_metadata_offset);
-        self.sickness.decide_unfencing(view, access, broker, offset) == UnfenceDecision::Allow
+
+        let access = &self.comparisons.access;
+        self.sick_brokers
+            .decide_unfencing(view, access, broker, request.current_metadata_offset)
     }
 
-    /// Whether an active broker that wants to shut down must wait.
-    pub(in crate::controller) fn holds_shutdown(
+    /// Decides whether an active broker may begin the controlled shutdown that it has requested.
+    pub(in crate::controller) fn decide_shutdown(
         &mut self,
         view: &View<'_>,
         sessions: &Sessions,
         broker: &Broker,
-    ) -> bool {
-        self.guard.must_wait(
-            view,
-            sessions,
-            self.sickness.diagnoses_if_enabled(view),
-            broker,
-        )
+    ) -> ShutdownDecision {
+        let diagnoses = self.sick_brokers.diagnoses_if_enabled(view);
+        self.shutdown_guard
+            .decide_shutdown(view, sessions, diagnoses, broker)
     }
 
-    pub(in crate::controller) fn heartbeat_decided(
+    /// Records the state in which Kafka's state machine has left `broker` after a heartbeat.
+    pub(in crate::controller) fn on_heartbeat_decided(
         &mut self,
         view: &View<'_>,
         broker: &Broker,
-        after: HeartbeatOutcome,
+        outcome: HeartbeatOutcome,
     ) {
-        self.crashes.on_heartbeat(view, broker, after.is_fenced);
-        self.comparisons
-            .set_starting(view, broker.id, after.is_starting);
-        if after.has_returned {
-            let access = &mut self.comparisons.access;
-            access.unfenced(broker.id, view.now.instant);
-            self.readiness.watch(view, broker.id);
+        self.crash_detector
+            .on_heartbeat(view, broker, outcome.is_fenced);
+
+        if outcome.is_starting {
+            self.comparisons.on_broker_starting(view, broker.id);
+        } else {
+            self.comparisons.on_broker_not_starting(broker.id);
+        }
+
+        if outcome.is_newly_unfenced {
+            self.comparisons
+                .access
+                .on_unfenced(broker.id, view.now.instant);
+            self.catch_up.on_unfenced(view, broker.id);
         }
     }
 
-    /// The controller is overloaded, and has only renewed the session.
-    pub(in crate::controller) fn heartbeat_rejected(
+    /// Records a heartbeat that the overloaded controller has rejected. It still shows that the
+    /// broker runs, and which of its log directories have failed.
+    pub(in crate::controller) fn on_heartbeat_rejected(
         &mut self,
         view: &View<'_>,
         broker: &Broker,
-        failed: &[Uuid],
+        failed_directories: &[Uuid],
     ) {
-        self.second_processes.on_heartbeat(view, broker, failed);
-        self.crashes.on_heartbeat(view, broker, broker.fenced);
+        self.second_processes
+            .on_heartbeat(view, broker, failed_directories);
+        self.crash_detector
+            .on_heartbeat(view, broker, broker.fenced);
     }
 
-    /// The broker to fence, if the sign proves its crash. `due` is the time of the next periodic
-    /// task.
-    pub(in crate::controller) fn sign<'a>(
+    /// Returns the broker to fence, if `signal` completes the evidence of its crash. `periodic_due`
+    /// is when the controller's next periodic task is due; a long delay shows a stalled controller.
+    pub(in crate::controller) fn decide_crash_fencing<'a>(
         &mut self,
         view: &View<'a>,
         sessions: &Sessions,
-        sign: CrashSignal,
-        due: Instant,
+        signal: CrashSignal,
+        periodic_due: Instant,
     ) -> Option<&'a Broker> {
-        self.crashes.judge(view, sessions, sign, due)
+        self.crash_detector
+            .decide_fencing(view, sessions, signal, periodic_due)
     }
 
-    /// A new process waits for the end of the old one's session.
-    pub(in crate::controller) fn registration_waits(&mut self, view: &View<'_>, id: NodeId) {
-        self.comparisons.set_starting(view, id, true);
+    /// Records that a new process of broker `id` cannot register until the session of the previous
+    /// process has expired. The broker counts as starting meanwhile.
+    pub(in crate::controller) fn on_registration_delayed(&mut self, view: &View<'_>, id: NodeId) {
+        self.comparisons.on_broker_starting(view, id);
     }
 
-    /// A process that advertises `address` wants the id of a broker that has a session.
-    pub(in crate::controller) fn id_claimed(
+    /// Records that a process that advertises `address` has tried to register with the id of
+    /// `broker`, which still has a session.
+    pub(in crate::controller) fn on_duplicate_registration(
         &mut self,
         view: &View<'_>,
         broker: &Broker,
         address: Option<String>,
     ) {
-        self.second_processes.on_refusal(view, broker, address);
+        self.second_processes
+            .on_duplicate_registration(view, broker, address);
     }
 
-    /// A step of the registration of a new process. Returns the records that must come first.
-    pub(in crate::controller) fn registration(
+    /// Called in each step of the registration of a new broker process. Records how the previous
+    /// process shut down, and returns the records that must precede the registration.
+    pub(in crate::controller) fn prepare_registration(
         &mut self,
         view: &View<'_>,
         sessions: &Sessions,
         id: NodeId,
-        is_clean: bool,
+        was_clean_shutdown: bool,
         directories: &[Uuid],
     ) -> Vec<VersionedRecord> {
-        self.comparisons.registered(view, id, is_clean);
-        let Some(old) = view.image.broker(id) else {
+        self.comparisons
+            .on_registration(view, id, was_clean_shutdown);
+
+        let Some(previous) = view.image.broker(id) else {
             return Vec::new();
         };
-        let hold = ReplacedDiskRule::new(view, sessions);
-        Vec::from_iter(
-            hold.pin_replicas(old, directories)
-                .take(view.settings.slice),
-        )
+        ReplacedDiskRule::new(view, sessions)
+            .pin_replicas_to_old_directory(previous, directories)
+            .take(view.settings.slice)
+            .collect()
     }
 
-    pub(in crate::controller) fn registration_decided(&mut self) {
-        self.new_disks.check_now();
+    /// Schedules a check of the pending directory reports, because a broker has registered.
+    pub(in crate::controller) fn on_registration_decided(&mut self) {
+        self.directory_reports.schedule_check_now();
     }
 
-    /// A leader wants this ISR. Returns false if the request must be refused for now.
-    pub(in crate::controller) fn isr_request(
+    /// Decides whether the leader of `found` may change the ISR to `new_isr`. Called for a request
+    /// that has passed Kafka's validation.
+    pub(in crate::controller) fn decide_isr_change(
         &mut self,
         view: &View<'_>,
         found: FoundPartition<'_>,
-        isr: &[i32],
+        new_isr: &[i32],
         min_isr: usize,
-    ) -> bool {
-        self.sickness.decide_isr_change(view, found, isr, min_isr) == IsrDecision::Allow
+    ) -> IsrDecision {
+        self.sick_brokers
+            .decide_isr_change(view, found, new_isr, min_isr)
     }
 
-    pub(in crate::controller) fn isrs_decided(
+    /// Passes the records that result from an AlterPartition request to the sick-broker detection.
+    pub(in crate::controller) fn on_isr_changes_decided(
         &mut self,
         view: &View<'_>,
         records: &[VersionedRecord],
     ) {
-        self.sickness.on_records_decided(view, records);
+        self.sick_brokers.on_records_decided(view, records);
     }
 
-    /// Whether another process than the running broker reports this directory.
-    pub(in crate::controller) fn is_foreign(
+    /// Whether a report of `directory` must come from a second process with the id of `broker`.
+    pub(in crate::controller) fn is_foreign_directory(
         &self,
         view: &View<'_>,
         sessions: &Sessions,
@@ -293,122 +328,147 @@ impl Safeguards {
         directory: Uuid,
     ) -> bool {
         self.second_processes
-            .refuses(view, sessions, broker, directory)
+            .is_foreign_directory(view, sessions, broker, directory)
     }
 
-    /// A broker reports the directory of a replica. Returns why the report must be refused.
-    pub(in crate::controller) fn directory_report(
+    /// Decides on a report (AssignReplicasToDirs) that the replica of `broker` is in `directory`.
+    /// Returns the reason for a refusal, or `None` to accept the report.
+    pub(in crate::controller) fn decide_directory_report(
         &mut self,
-        hold: &ReplacedDiskRule<'_>,
+        rule: &ReplacedDiskRule<'_>,
         found: FoundPartition<'_>,
         broker: &Broker,
         directory: Uuid,
     ) -> Option<DirectoryRefusal> {
-        self.new_disks.refusal(hold, found, broker, directory)
+        self.directory_reports
+            .decide_report(rule, found, broker, directory)
     }
 
-    pub(in crate::controller) fn directories_decided(
+    /// Records the `refusals` in one AssignReplicasToDirs request of broker `id`, for the log and
+    /// for `kraftd status`.
+    pub(in crate::controller) fn on_directory_reports_decided(
         &mut self,
         view: &View<'_>,
         id: NodeId,
         refusals: &[DirectoryRefusal],
     ) {
         if refusals.contains(&DirectoryRefusal::CouldErase) {
-            self.new_disks.note_refusal(view, id);
+            self.directory_reports.on_replica_held(view, id);
         }
     }
 
-    /// Returns the requested elections whose comparison is over. The others keep waiting.
-    pub(in crate::controller) fn requested_elections(
+    /// Continues an ElectLeaders request whose elections wait for log comparisons. Returns the
+    /// records of those that can take place now; the others stay in `results.waiting`.
+    pub(in crate::controller) fn conclude_requested_elections(
         &mut self,
         view: &View<'_>,
         results: &mut Results,
         has_handover: bool,
     ) -> Vec<VersionedRecord> {
-        let (comparator, mut records) = (Comparator::new(view, &self.new_disks), self.draft(view));
+        let comparator = LogComparator::new(view, &self.directory_reports);
+        let mut draft = self.draft(view);
+
         results.waiting.retain(|key| {
-            if records.len() < view.settings.slice && !has_handover {
-                self.comparisons
-                    .check(&comparator, *key, true, &mut records);
+            if draft.len() < view.settings.slice && !has_handover {
+                self.comparisons.advance_election(
+                    &comparator,
+                    *key,
+                    ElectionWriter::Caller,
+                    &mut draft,
+                );
             }
-            self.comparisons.is_requested(*key, results.deadline)
+            self.comparisons
+                .has_requested_election(*key, results.deadline)
         });
-        self.finish(view, records)
+        self.finish(view, draft)
     }
 }
 
-/// For periodic work, in the order of its calls.
+/// The methods that the controller's periodic work calls, in the order of those calls.
 impl Safeguards {
+    /// The earliest time at which any safeguard has periodic work.
     pub(in crate::controller) fn due(&self) -> Instant {
-        let all = [
-            self.crashes.due(),
-            self.new_disks.due(),
+        let deadlines = [
+            self.crash_detector.due(),
+            self.directory_reports.due(),
             self.comparisons.due(),
-            self.sickness.due(),
-            self.readiness.due(),
+            self.sick_brokers.due(),
+            self.catch_up.due(),
         ];
-        all.into_iter().fold(self.demotion.due, Instant::min)
+        deadlines.into_iter().fold(self.demotion.due, Instant::min)
     }
 
-    /// Before each task. `due` is when the task should have run.
-    pub(in crate::controller) fn run_timers(&mut self, view: &View<'_>, due: Instant) {
-        self.crashes.run_timers(view, due);
-        self.demotion.skip_if_idle(view);
+    /// Runs the timers that write no records. Called before each periodic task; `periodic_due` is
+    /// when that task should have run.
+    pub(in crate::controller) fn run_timers(&mut self, view: &View<'_>, periodic_due: Instant) {
+        self.crash_detector.run_timers(view, periodic_due);
+        self.demotion.cancel_step_if_idle(view);
     }
 
-    /// The tasks that come before Kafka's periodic elections. During a handover, a broker that is
-    /// being fenced still looks active.
+    /// Runs the first due task of the safeguards that precede Kafka's periodic elections.
+    /// `has_handover` says whether a broker's leaders are being moved over several steps.
     pub(in crate::controller) fn step(
         &mut self,
         view: &View<'_>,
         sessions: &Sessions,
         works: &mut WorkQueue,
         has_handover: bool,
-        records: &mut DecisionDraft<'_>,
-    ) -> Turn {
-        let (now, mut turn) = (view.now.instant, Turn::default());
-        if self.new_disks.due() <= now {
-            self.new_disks.step(view, sessions, records);
-            turn.is_used = true;
+        draft: &mut DecisionDraft<'_>,
+    ) -> PeriodicStepOutcome {
+        let now = view.now.instant;
+        let mut outcome = PeriodicStepOutcome::default();
+
+        // During a handover, a broker that is being fenced still looks active. So the log
+        // comparison and the failover of sick brokers, which choose leaders, wait for its end.
+        if self.directory_reports.due() <= now {
+            self.directory_reports.step(view, sessions, draft);
+            outcome.has_used_step = true;
         } else if self.comparisons.due() <= now && !has_handover {
-            let comparator = Comparator::new(view, &self.new_disks);
+            let comparator = LogComparator::new(view, &self.directory_reports);
             self.comparisons
-                .step(&comparator, works.has_elections(), records);
+                .step(&comparator, works.has_elections(), draft);
             if self.comparisons.due() > now {
                 works.wake();
             }
-            turn.is_used = true;
-        } else if self.sickness.due() <= now && !has_handover {
-            let step = self.sickness.step(view, &self.comparisons.access);
-            let (moves, has_returned) = (step.records, step.has_released_broker);
-            (turn.is_used, turn.needs_preferred_round) = (!moves.is_empty(), has_returned);
-            records.extend(moves);
+            outcome.has_used_step = true;
+        } else if self.sick_brokers.due() <= now && !has_handover {
+            let step = self.sick_brokers.step(view, &self.comparisons.access);
+            outcome.has_used_step = !step.records.is_empty();
+            outcome.needs_preferred_round = step.has_released_broker;
+            draft.extend(step.records);
         }
-        if !turn.is_used && self.readiness.due() <= now {
-            turn.needs_preferred_round |= self.readiness.check(view);
+
+        if !outcome.has_used_step && self.catch_up.due() <= now {
+            outcome.needs_preferred_round |= self.catch_up.refresh(view);
         }
-        turn
+        outcome
     }
 
-    pub(in crate::controller) fn preferred_round_begins(&mut self, view: &View<'_>) {
-        self.readiness.check(view);
+    /// Updates which brokers are catching up, before a periodic round of preferred elections.
+    pub(in crate::controller) fn on_preferred_round_start(&mut self, view: &View<'_>) {
+        self.catch_up.refresh(view);
     }
 
-    /// Whether the broker gets no leadership back in this round.
-    pub(in crate::controller) fn delays_return(&self, view: &View<'_>, id: i32) -> bool {
-        self.readiness.must_wait(view, id)
+    /// Whether periodic preferred elections must skip broker `id`, because it is catching up.
+    pub(in crate::controller) fn is_catching_up(&self, view: &View<'_>, id: i32) -> bool {
+        self.catch_up.is_catching_up(view, id)
     }
 
-    /// The task after all others: partitions without a leader come before those with a demoted one.
-    pub(in crate::controller) fn last_step(
+    /// Moves leaders away from demoted brokers, if that is due. This is the last periodic task,
+    /// because partitions without a leader are more urgent than those with a demoted one.
+    pub(in crate::controller) fn step_demotion(
         &mut self,
         view: &View<'_>,
-        records: &mut DecisionDraft<'_>,
-    ) -> Turn {
-        let is_used = self.demotion.due <= view.now.instant;
-        Turn {
-            is_used,
-            needs_preferred_round: is_used && self.demotion.step(view, records),
+        draft: &mut DecisionDraft<'_>,
+    ) -> PeriodicStepOutcome {
+        if self.demotion.due > view.now.instant {
+            return PeriodicStepOutcome::default();
+        }
+
+        let has_demotion_ended = self.demotion.step(view, draft);
+        PeriodicStepOutcome {
+            has_used_step: true,
+            needs_preferred_round: has_demotion_ended,
         }
     }
 }

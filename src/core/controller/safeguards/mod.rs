@@ -1,54 +1,68 @@
-//! The safeguards: kraftd's own rules for which broker leads a partition, when it leads, and which
-//! replicas are in sync. Kafka's election is `partitions/election.rs`. The last list below has the
-//! departures from Kafka that are outside of this folder.
+//! The safeguards: what kraftd adds to Kafka's rules for partition leaders, ISRs and fencing.
 //!
-//! | rule | key | by default | events | law |
-//! |---|---|---|---|---|
-//! | `crash_detection` | `kraftd.broker.crash.detection` | on | sign, step | `crashes_fenced` |
-//! | `shutdown_guard` | `kraftd.shutdown.guard.ms` | off | heartbeat | `shutdowns_guarded` |
-//! | `replaced_disks` | `kraftd.trusted.disk.brokers` | on | report, step | `messages_never_lost` |
-//! | `second_process` | `kraftd.trusted.disk.brokers` | on | report | `second_processes` |
-//! | `log_comparison` | `kraftd.election.compare.ms` | on | election, answer | `logs_compared` |
-//! | `sick_brokers` | `kraftd.sick.broker.action` | report | ISR, answer | `sick_brokers_moved` |
-//! | `demotion` | `kraftd.demoted.brokers` | none | election, step | `partitions_changed` |
-//! | `wait_for_sync` | `leader.imbalance.election.algorithm` | off | heartbeat, step | unit tests |
+//! Kafka's own election is in `partitions/election.rs`. The request handlers implement Kafka's
+//! behaviour, and call [`Safeguards`] (`events.rs`) at the points where a safeguard observes or
+//! intervenes. The safeguards keep their state in memory, so a new active controller does not get
+//! it from its predecessor. Only the list of sick brokers is stored in the metadata.
 //!
-//! `kraftd.protections.enable=false` turns off the four rules that are on by default, unless their
-//! own keys are set; `opt_out` guards that change. `events.rs` has all events of each rule. The
-//! laws are files in `protocol-tests/sim/laws/`.
+//! | safeguard | config | default | checked by the simulation's law |
+//! |---|---|---|---|
+//! | `crash_detection` | `kraftd.broker.crash.detection` | on | `crashes_fenced` |
+//! | `shutdown_guard` | `kraftd.shutdown.guard.ms` | off | `shutdowns_guarded` |
+//! | `replaced_disks` | `kraftd.trusted.disk.brokers` | on | `messages_never_lost` |
+//! | `second_process` | `kraftd.trusted.disk.brokers` | on | `second_processes` |
+//! | `log_comparison` | `kraftd.election.compare.ms` | on | `logs_compared` |
+//! | `sick_brokers` | `kraftd.sick.broker.action` | report | `sick_brokers_moved` |
+//! | `demotion` | `kraftd.demoted.brokers` | none | `partitions_changed` |
+//! | `wait_for_sync` | `leader.imbalance.election.algorithm` | off | none; it has unit tests |
 //!
-//! * `crash_detection` fences a crashed broker at once, where Kafka waits for its session to end.
-//!   By default, the rule spares the brokers of a topic with unclean elections.
-//! * `shutdown_guard` holds a controlled shutdown back while waiting can prevent an outage.
-//! * `replaced_disks` keeps a new disk from leading a partition while another replica has kept its
-//!   disk, unless the topic allows unclean elections. The rule refuses the report of the new
-//!   directory, also while the reporting broker or the leader seems dead. At a registration, it
-//!   pins the replicas without a directory id to the old disk. When the hold ends, it elects.
-//! * `second_process` refuses the report of a directory that the registered process has never
-//!   named, while that process sends heartbeats. Its replicas stay in sync.
-//! * `log_comparison` delays a doubtful election, in which Kafka's choice may lack committed
-//!   messages. It elects another replica if that replica has a proof, also one outside of the ISR
-//!   and the ELR, and also in a topic that forbids unclean elections.
-//! * `sick_brokers` acts only with `failover`. It moves the leaders of a broker that sends
-//!   heartbeats but does not work: to the ELR if that broker is alone in the ISR. It takes such a
-//!   broker out of ISRs, and keeps a hung one fenced. To test links and disks, it reorders an ISR
-//!   or removes a follower. For up to one session, it can refuse a leader's request to drop all
-//!   followers, if these apply metadata. A listed broker comes last in each election, also for a
-//!   new partition, until it has passed a trial as the leader of one partition. A preferred
-//!   election does not end that trial.
-//! * `demotion` puts brokers after the others in each election, but before the sick ones. It moves
-//!   their leaders to a replica in sync that is neither demoted nor sick. A new partition can start
-//!   on a demoted broker.
-//! * `wait_for_sync` (KIP-1358) delays the periodic return of leadership until the broker has
-//!   caught up, or a timeout ends.
+//! The laws are files in `protocol-tests/sim/laws/`. `kraftd.protections.enable=false` turns off
+//! the four safeguards that are on by default, unless their individual configs are set. `opt_out`
+//! refuses that change while it could erase a partition.
 //!
-//! The end of a sickness, a demotion or such a wait starts a round of preferred elections at once,
-//! unless `auto.leader.rebalance.enable` is off.
+//! # What each safeguard changes
 //!
-//! `policy` resolves the keys, `election` applies the order and the wait to Kafka's choice, and
-//! `broker_access` has the logins that `log_comparison` and `sick_brokers` share.
+//! * **`crash_detection`.** Kafka fences a crashed broker when its session expires. kraftd fences
+//!   it as soon as its connections have closed, its port refuses new ones, and other brokers still
+//!   accept them. It writes Kafka's records, only earlier, and a heartbeat undoes a wrong fencing.
+//!   By default, it spares the brokers of topics that allow unclean elections.
+//! * **`shutdown_guard`.** Kafka grants each controlled shutdown. kraftd delays it while it would
+//!   cause an outage that the return of another replica can prevent. The delay writes nothing, and
+//!   has a time limit.
+//! * **`replaced_disks`.** Kafka can elect a replica on an empty new disk, and the others then
+//!   truncate their logs. kraftd refuses the broker's report of the new directory while the
+//!   partition is leaderless and another replica has kept its disk, unless the topic allows unclean
+//!   elections. This trades availability for the data. When the hold ends, kraftd elects a leader.
+//! * **`second_process`.** In Kafka, a second process with a running broker's id can take that
+//!   broker's replicas offline by reporting its own directories. kraftd refuses such reports for as
+//!   long as the registered process sends heartbeats.
+//! * **`log_comparison`.** Kafka elects without looking at the logs. If its choice may lack
+//!   committed messages, kraftd keeps the partition offline while it queries the replicas. It
+//!   elects another replica only on proof that this one has a better log, but then also one outside
+//!   of the ISR and the ELR, and also in a topic that forbids unclean elections.
+//! * **`sick_brokers`.** Kafka keeps a broker as a leader for as long as it sends heartbeats.
+//!   kraftd reports one whose disk hangs, or whose followers cannot reach it. With `failover`, it
+//!   moves that broker's leaders in clean elections, takes it out of ISRs, keeps a hung one fenced,
+//!   and ranks it last in each election until it has passed a probation. To locate a fault, it can
+//!   reorder an ISR, remove a follower, or refuse for one session timeout to drop all followers.
+//! * **`demotion`.** Brokers that the operator has demoted rank after the others in each election,
+//!   but before the sick ones. Their leaders move to ISR members that are neither demoted nor sick.
+//!   A new partition can still start on a demoted broker.
+//! * **`wait_for_sync`** (KIP-1358). Periodic preferred elections return no leadership to a broker
+//!   until it has caught up, or a timeout expires.
 //!
-//! These departures are outside of this folder. They stay on in both modes.
+//! When a quarantine, a demotion or such a wait ends, a round of preferred elections starts at
+//! once, unless `auto.leader.rebalance.enable` is off.
+//!
+//! # Shared parts
+//!
+//! `policy` resolves the configs. `election` applies the ranking and the log comparison to Kafka's
+//! election, and `draft` collects a decision's records and deferred elections. `broker_access`
+//! tracks whether the controller can query each broker, and `notes` reports to `kraftd status`.
+//!
+//! # Departures from Kafka outside of this folder
+//!
+//! These stay on with `kraftd.protections.enable=false`.
 //!
 //! * `brokers/handover.rs` moves a broker's leaders in steps. A new active controller finishes
 //!   those steps: it tries at once to elect leaders for the partitions without one.
@@ -65,7 +79,6 @@
 //!   topics and the limits.
 
 mod broker_access;
-mod broker_runs;
 mod crash_detection;
 mod demotion;
 mod draft;
@@ -79,6 +92,7 @@ mod replaced_disks;
 mod second_process;
 mod shutdown_guard;
 mod sick_brokers;
+mod unfenced_period;
 mod wait_for_sync;
 
 pub use broker_access::queried_partition;
@@ -90,9 +104,11 @@ pub(super) use election::{ElectionOutcome, choose_leader};
 pub(super) use events::HeartbeatOutcome;
 pub use events::Safeguards;
 pub use log_comparison::ComparisonCounts;
-pub(super) use log_comparison::doubts::{ComparisonGate, DeferredElection};
+pub(super) use log_comparison::gate::{ComparisonGate, DeferredElection};
 pub use policy::{BrokerList, SafeguardPolicy, SickBrokerAction, StaticConfigSource};
 pub(super) use replaced_disks::{DirectoryRefusal, ReplacedDiskRule};
+pub(super) use shutdown_guard::ShutdownDecision;
 #[cfg(test)]
 pub(super) use shutdown_guard::ShutdownGuard;
 pub use sick_brokers::{BrokerMonitor, ExternalBrokerMonitor, OffsetQueryResult};
+pub(super) use sick_brokers::{IsrDecision, UnfenceDecision};

@@ -1,7 +1,8 @@
-//! What the active controller reports of brokers, beyond the metadata.
+//! Builds the *notes* through which the active controller tells `kraftd status` what it knows about
+//! the brokers beyond the metadata.
 
 use super::events::Safeguards;
-use super::log_comparison::comparator::Comparator;
+use super::log_comparison::comparator::LogComparator;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::configs::own;
 use crate::controller::{Context, View};
@@ -12,98 +13,144 @@ use crate::keys::{
 };
 use crate::types::{BrokerNote, NodeId, Note, NoteKind, quote};
 
-/// So many notes of one kind fit into a node's own view: with a sentence, and without.
-const SENTENCES_MAX: usize = 40;
-const IDS_MAX: usize = 1_500;
-const CHARS_MAX: usize = 1_000;
-/// A broker repeats a refused assignment within this time.
-const RETRY_MS: u64 = 15_000;
+/// The limit on the notes of one kind in a node's status report, for kinds that can have a text.
+const TEXT_NOTES_MAX: usize = 40;
+/// The limit on the notes of one kind in a node's status report, for kinds with only a broker id.
+const ID_NOTES_MAX: usize = 1_500;
+const NOTE_CHARS_MAX: usize = 1_000;
+/// How long a replica counts as on hold after a refusal. Its broker repeats the refused directory
+/// report within this time.
+const HELD_REPLICA_NOTE_MS: u64 = 15_000;
 
 impl Safeguards {
-    /// Remembers the principal of a heartbeat, if the first ACL on the cluster could lock it out.
-    pub(in crate::controller) fn note_principal(
+    /// Remembers the principal that sent a heartbeat of `broker`, if it is allowed only through
+    /// `allow.everyone.if.no.acl.found`. The first ACL on the cluster could lock it out.
+    pub(in crate::controller) fn on_heartbeat_principal(
         &mut self,
         view: &View<'_>,
         broker: NodeId,
         context: &Context,
     ) {
-        let rules = view.settings.authorizer.as_ref();
-        let Some(rules) = rules.filter(|rules| rules.allow_everyone_if_no_acl_found) else {
+        let Some(authorizer) = &view.settings.authorizer else {
             return;
         };
-        let users = &mut self.ordinary_users;
-        users.retain(|id, _| *id != broker && view.image.broker(*id).is_some());
-        if !rules.is_super(&context.principal) && users.len() < SENTENCES_MAX {
-            users.insert(broker, quote(&context.principal.to_string()));
+        if !authorizer.allow_everyone_if_no_acl_found {
+            return;
+        }
+
+        let principals = &mut self.non_super_principals;
+        principals.retain(|id, _| *id != broker && view.image.broker(*id).is_some());
+        if !authorizer.is_super(&context.principal) && principals.len() < TEXT_NOTES_MAX {
+            principals.insert(broker, quote(&context.principal.to_string()));
         }
     }
 
+    /// The findings of all safeguards about brokers, and the safeguards' static configs, for this
+    /// controller's status report.
     #[must_use]
     pub fn notes(&self, view: &View<'_>, sessions: &Sessions) -> Vec<BrokerNote> {
-        let note = |kind| {
-            move |(broker, sentence): (NodeId, String)| BrokerNote::plain(broker, kind, sentence)
-        };
-        let holds = self.guard.holds(view.image).take(SENTENCES_MAX);
-        // Readers have the committed image, which may lack the newest fencing.
-        let active = view
-            .committed
-            .brokers()
-            .values()
-            .filter(|it| it.is_active());
-        let absent = active.filter(|it| {
-            !view.image.broker(it.id).is_some_and(Broker::is_active)
-                || !sessions.is_present(view, it)
-        });
-        let absent = absent.take(IDS_MAX).map(|it| (it.id, String::new()));
-        let unreachable = self.crashes.ports.unreachable(view).take(SENTENCES_MAX);
-        let disks = self
-            .new_disks
-            .refusals
-            .iter()
-            .filter(|it| view.now.instant.since(*it.1) < RETRY_MS);
-        let disks = disks.take(IDS_MAX).map(|it| (*it.0, String::new()));
-        let crashed = self
-            .crashes
-            .fenced()
-            .take(SENTENCES_MAX)
-            .map(|id| (id, String::new()));
-        let settings = own::RULES
-            .into_iter()
-            .chain([COMPARE_MS, DISK_WARN, PRODUCERS_WARN])
-            .chain([PROTECTIONS, CRASH_DETECTION, TRUSTED_DISKS, SHUTDOWN_GUARD])
-            .filter_map(|key| {
-                let value = view.settings.static_configs.get(key)?.trim();
-                Some(BrokerNote::setting(key, &cut(value, CHARS_MAX)))
-            });
-        let comparator = Comparator::new(view, &self.new_disks);
-        let comparisons = self.comparisons.notes(&comparator);
-        let comparisons = comparisons.map(|mut noted| {
-            if let Note::Plain(_, text) | Note::Comparison { numbers: text, .. } = &mut noted.note {
-                *text = cut(text, CHARS_MAX / 2);
-            }
-            noted
-        });
-        let mut sick = Vec::from_iter(self.sickness.diagnoses());
-        sick.sort_by_key(|it| it.illness);
-        let users = self.ordinary_users.clone().into_iter();
-        let claimed = self
+        let with_text =
+            |kind| move |(broker, text): (NodeId, String)| BrokerNote::plain(broker, kind, text);
+        let without_text = |kind| move |broker: NodeId| BrokerNote::plain(broker, kind, "");
+        let mut notes = Vec::new();
+
+        let delayed = self.shutdown_guard.delayed_brokers(view.image);
+        notes.extend(
+            delayed
+                .take(TEXT_NOTES_MAX)
+                .map(with_text(NoteKind::Delayed)),
+        );
+
+        notes.extend(static_config_notes(view));
+
+        let duplicated = self
             .second_processes
-            .confirmed(view, sessions)
-            .take(SENTENCES_MAX);
-        (holds.map(note(NoteKind::Delayed)))
-            .chain(settings)
-            .chain(claimed.map(note(NoteKind::SecondProcess)))
-            .chain(unreachable.map(note(NoteKind::Unwatched)))
-            .chain(disks.map(note(NoteKind::NewDisk)))
-            .chain(crashed.map(note(NoteKind::Crashed)))
-            .chain(absent.map(note(NoteKind::Absent)))
-            .chain(sick.iter().take(SENTENCES_MAX).map(|it| it.note()))
-            .chain(comparisons)
-            .chain(users.map(note(NoteKind::NoSuperUser)))
-            .collect()
+            .brokers_with_second_process(view, sessions);
+        notes.extend(
+            duplicated
+                .take(TEXT_NOTES_MAX)
+                .map(with_text(NoteKind::SecondProcess)),
+        );
+
+        let unreachable = self.crash_detector.prober.unreachable_brokers(view);
+        notes.extend(
+            unreachable
+                .take(TEXT_NOTES_MAX)
+                .map(with_text(NoteKind::Unwatched)),
+        );
+
+        let held = self
+            .directory_reports
+            .last_held_at
+            .iter()
+            .filter(|(_, held_at)| view.now.instant.since(**held_at) < HELD_REPLICA_NOTE_MS)
+            .map(|(id, _)| *id);
+        notes.extend(held.take(ID_NOTES_MAX).map(without_text(NoteKind::NewDisk)));
+
+        let crashed = self.crash_detector.fenced_brokers();
+        notes.extend(
+            crashed
+                .take(TEXT_NOTES_MAX)
+                .map(without_text(NoteKind::Crashed)),
+        );
+
+        let absent = absent_brokers(view, sessions);
+        notes.extend(
+            absent
+                .take(ID_NOTES_MAX)
+                .map(without_text(NoteKind::Absent)),
+        );
+
+        // The most serious illnesses come first, so the limit cuts off the others.
+        let mut diagnoses = Vec::from_iter(self.sick_brokers.diagnoses());
+        diagnoses.sort_by_key(|diagnosis| diagnosis.illness);
+        notes.extend(
+            diagnoses
+                .iter()
+                .take(TEXT_NOTES_MAX)
+                .map(|diagnosis| diagnosis.note()),
+        );
+
+        let comparator = LogComparator::new(view, &self.directory_reports);
+        for mut noted in self.comparisons.notes(&comparator) {
+            if let Note::Plain(_, text) | Note::Comparison { numbers: text, .. } = &mut noted.note {
+                *text = truncate(text, NOTE_CHARS_MAX / 2);
+            }
+            notes.push(noted);
+        }
+
+        let principals = self.non_super_principals.clone().into_iter();
+        notes.extend(principals.map(with_text(NoteKind::NoSuperUser)));
+        notes
     }
 }
 
-fn cut(text: &str, chars: usize) -> String {
-    text.chars().take(chars).collect()
+/// One note for each `kraftd.*` config of the safeguards that is set in the static config.
+fn static_config_notes(view: &View<'_>) -> impl Iterator<Item = BrokerNote> {
+    own::RULES
+        .into_iter()
+        .chain([COMPARE_MS, DISK_WARN, PRODUCERS_WARN])
+        .chain([PROTECTIONS, CRASH_DETECTION, TRUSTED_DISKS, SHUTDOWN_GUARD])
+        .filter_map(|key| {
+            let value = view.settings.static_configs.get(key)?.trim();
+            Some(BrokerNote::setting(key, &truncate(value, NOTE_CHARS_MAX)))
+        })
+}
+
+/// The brokers that are active in the committed metadata, which is what clients read, but that have
+/// no recent heartbeat, or that an uncommitted record has already made inactive.
+fn absent_brokers(view: &View<'_>, sessions: &Sessions) -> impl Iterator<Item = NodeId> {
+    view.committed
+        .brokers()
+        .values()
+        .filter(|broker| broker.is_active())
+        .filter(|broker| {
+            let is_still_active = view.image.broker(broker.id).is_some_and(Broker::is_active);
+            !is_still_active || !sessions.is_present(view, broker)
+        })
+        .map(|broker| broker.id)
+}
+
+fn truncate(text: &str, chars_max: usize) -> String {
+    text.chars().take(chars_max).collect()
 }

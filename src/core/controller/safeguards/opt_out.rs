@@ -1,10 +1,11 @@
-//! Keeps `kraftd.protections.enable=false` from erasing a partition.
+//! Refuses to set `kraftd.protections.enable=false` while that could erase a partition.
 //!
-//! Operators try that key while partitions are offline. The end of a hold would let an empty disk
-//! lead, and the end of a wait a shorter log. The keys of the single safeguards can still end both.
+//! Operators try that config while partitions are offline. Ending the hold on a replaced disk would
+//! then let an empty disk lead, and ending a log comparison a shorter log. The configs of the
+//! individual safeguards can still end both.
 //!
-//! The rule does not ask whether a hold or a wait has begun. A new active controller knows neither
-//! for some seconds, and no controller knows with which disk a stopped broker will return.
+//! The check does not depend on whether a hold or a comparison has begun. A new active controller
+//! knows neither for some seconds, and no controller knows with which disk a broker will return.
 
 use super::SafeguardPolicy;
 use super::events::Safeguards;
@@ -19,55 +20,64 @@ use crate::records::{Record, VersionedRecord};
 use crate::types::{ApiError, ErrorCode};
 
 impl Safeguards {
-    /// Checks the changes of one resource. A removal counts too: it can uncover a file's value.
+    /// Checks that the config changes of one resource in `records` do not turn the protections off
+    /// while a partition depends on them.
     ///
     /// # Errors
-    /// `POLICY_VIOLATION`, with a partition at risk and its remedy.
+    /// `POLICY_VIOLATION`, with a message that names a partition at risk and the remedy.
     pub(in crate::controller) fn check_opt_out(
         &self,
         view: &View<'_>,
         sessions: &Sessions,
         records: &[VersionedRecord],
     ) -> Result<(), ApiError> {
-        let mut changed = None;
+        // Apply the changes of kraftd's configs to a copy of the image.
+        let mut preview = None;
         for written in records {
-            if matches!(&written.record, Record::Config(set) if set.name.starts_with(own::PREFIX)) {
-                let trial = changed.get_or_insert_with(|| {
+            if let Record::Config(config) = &written.record
+                && config.name.starts_with(own::PREFIX)
+            {
+                let replayer = preview.get_or_insert_with(|| {
                     Replayer::new(view.image.clone(), view.next_offset, OnFault::Stop)
                 });
-                let replayed = trial.record(&written.record, view.next_offset);
+                let replayed = replayer.record(&written.record, view.next_offset);
                 replayed.expect("each ConfigRecord applies");
             }
         }
-        let Some(changed) = &changed else {
+        let Some(preview) = &preview else {
             return Ok(());
         };
-        let (before, after) = (
-            SafeguardPolicy::of(view),
-            SafeguardPolicy::resolve(changed.image(), view.settings),
-        );
-        // The file of the next leader is unknown.
-        let may_uncover = before.protections_enabled()
+        let before = SafeguardPolicy::of(view);
+        let after = SafeguardPolicy::resolve(preview.image(), view.settings);
+
+        // Deleting the dynamic value counts too: it uncovers the static config of the next active
+        // controller, which we do not know.
+        let may_uncover_opt_out = before.protections_enabled()
             && before.dynamic(PROTECTIONS).is_some()
             && after.dynamic(PROTECTIONS).is_none();
-        let ends_one = (before.holds_replaced_disks() && after.is_off_by_opt_out(TRUSTED_DISKS))
-            || (before.compare_ms() > 0 && after.is_off_by_opt_out(COMPARE_MS));
-        if !ends_one && !may_uncover {
+        let ends_disk_holds =
+            before.holds_replaced_disks() && after.is_off_by_opt_out(TRUSTED_DISKS);
+        let ends_comparisons = before.compare_ms() > 0 && after.is_off_by_opt_out(COMPARE_MS);
+        if !ends_disk_holds && !ends_comparisons && !may_uncover_opt_out {
             return Ok(());
         }
+
         let mut offline = view.image.partitions_without_leader();
-        let on_hold = self
-            .new_disks
-            .first_on_hold(&ReplacedDiskRule::new(view, sessions));
-        match on_hold.or_else(|| offline.find(|found| found.state.replicas().len() > 1)) {
-            Some(found) => Err(refusal(found)),
+        let is_replicated = |found: &FoundPartition<'_>| found.state.replicas().len() > 1;
+        let at_risk = self
+            .directory_reports
+            .first_held_partition(&ReplacedDiskRule::new(view, sessions))
+            .or_else(|| offline.find(is_replicated));
+        match at_risk {
+            Some(found) => Err(partition_at_risk_error(found)),
             None => Ok(()),
         }
     }
 }
 
-fn refusal(found: FoundPartition<'_>) -> ApiError {
-    let (topic, index) = (found.topic.name(), found.index);
+fn partition_at_risk_error(found: FoundPartition<'_>) -> ApiError {
+    let topic = found.topic.name();
+    let index = found.index;
     let message = format!(
         "{topic}-{index} is offline. With {PROTECTIONS}=false, here or in a voter's file, an empty \
          disk or a shorter log could now lead it, and erase the other replicas. First give the \

@@ -1,5 +1,5 @@
-//! The values of kraftd's own keys. The controller and the advice resolve them only here, so both
-//! come to the same result.
+//! Resolves the effective values of the safeguards' `kraftd.*` configs. The controller and the
+//! diagnostic commands both use this code, so they come to the same result.
 
 use crate::controller::configs::topic::Layers;
 use crate::controller::configs::{number, own};
@@ -12,12 +12,15 @@ use crate::keys::{
 };
 use crate::types::NodeId;
 
-/// The file of the active controller, or what that controller has reported of its file.
+/// The static config of the active controller: its own settings on that controller, and elsewhere
+/// what it has reported of them.
 pub trait StaticConfigSource {
+    /// The id of that controller, if known. Dynamic configs for this node id apply to it.
     fn node(&self) -> Option<NodeId>;
 
     fn value(&self, key: &str) -> Option<&str>;
 
+    /// How long an election waits for a log comparison if `kraftd.election.compare.ms` is not set.
     fn compare_ms(&self) -> u64 {
         DEFAULT_COMPARE_MS
     }
@@ -37,53 +40,62 @@ impl StaticConfigSource for Settings {
     }
 }
 
-/// Each method reads its key when it is called: a heartbeat needs few of them.
+/// The effective configs of the safeguards. Each method looks its config up when it is called,
+/// because a request such as a heartbeat needs only a few of them.
 #[derive(Clone, Copy)]
 pub struct SafeguardPolicy<'a> {
     pub image: &'a Image,
-    file: &'a dyn StaticConfigSource,
+    static_config: &'a dyn StaticConfigSource,
 }
 
 impl<'a> SafeguardPolicy<'a> {
-    pub fn resolve(image: &'a Image, file: &'a dyn StaticConfigSource) -> Self {
-        Self { image, file }
+    /// The policy that results from the dynamic configs in `image` and from `static_config`.
+    pub fn resolve(image: &'a Image, static_config: &'a dyn StaticConfigSource) -> Self {
+        Self {
+            image,
+            static_config,
+        }
     }
 
+    /// The policy that applies to the controller's current decision.
     pub fn of(view: &View<'a>) -> Self {
         Self::resolve(view.image, view.settings)
     }
 
-    /// A valid dynamic value, or else that of the file.
+    /// The effective value of config `key`: a valid dynamic value, or else the static one.
     pub fn value(self, key: &str) -> Option<&'a str> {
         self.dynamic(key)
-            .or_else(|| self.file.value(key).map(str::trim))
+            .or_else(|| self.static_config.value(key).map(str::trim))
     }
 
+    /// The dynamic value of config `key` in the metadata, for this controller or for the cluster.
     pub fn dynamic(self, key: &str) -> Option<&'a str> {
-        let mut values = Layers::of_broker(self.image, self.file.node()).lookup(key);
+        let mut values = Layers::of_broker(self.image, self.static_config.node()).lookup(key);
         values.next().map(|(_, text)| text.trim())
     }
 
-    fn flag(self, key: &str) -> Option<bool> {
-        // As Java trims, and as the validation does.
+    fn boolean(self, key: &str) -> Option<bool> {
+        // This trims what Java's `String.trim` does, like our validation of the config.
         let text = self.value(key)?.trim_matches(|letter| letter <= ' ');
         Some(text.eq_ignore_ascii_case("true"))
     }
 
-    /// Whether the safeguards that change a leader, an ISR or a fencing are on by default. The key
-    /// of a single safeguard overrides this default.
+    /// The value of `kraftd.protections.enable`: whether the safeguards that change a leader, an
+    /// ISR or a fencing are on by default. The config of an individual safeguard overrides it.
     pub fn protections_enabled(self) -> bool {
-        self.flag(PROTECTIONS).unwrap_or(true)
+        self.boolean(PROTECTIONS).unwrap_or(true)
     }
 
-    /// Whether the safeguard of this key is off only because of `kraftd.protections.enable`.
+    /// Whether the safeguard with the config `key` is off only because that config is not set, and
+    /// `kraftd.protections.enable` is false.
     pub fn is_off_by_opt_out(self, key: &str) -> bool {
         !self.protections_enabled() && self.value(key).is_none()
     }
 
-    /// The keys that are set, and with which elections differ from Java's.
+    /// The names and values of the explicitly set configs that make elections differ from those of
+    /// the Java controller.
     pub fn configs_departing_from_kafka(self) -> impl Iterator<Item = (&'static str, &'a str)> {
-        let all = [
+        let configs = [
             (COMPARE_MS, self.compare_ms() > 0),
             (CRASH_DETECTION, self.detects_crashes()),
             (TRUSTED_DISKS, self.holds_replaced_disks()),
@@ -94,15 +106,18 @@ impl<'a> SafeguardPolicy<'a> {
             (SHUTDOWN_GUARD, self.shutdown_guard_ms() > 0),
             (DEMOTED, self.demoted().ids().next().is_some()),
         ];
-        let active = all.into_iter().filter(|(_, is_on)| *is_on);
+
+        let active = configs.into_iter().filter(|(_, is_on)| *is_on);
         active.filter_map(move |(key, _)| Some((key, self.value(key)?)))
     }
 
+    /// The brokers in `kraftd.demoted.brokers`, which lead only if no healthy replica can.
     pub fn demoted(self) -> BrokerList<'a> {
         BrokerList(self.value(DEMOTED))
     }
 
-    /// The brokers whose leaders the controller has moved away. No file has this key.
+    /// The brokers that the controller has put in quarantine as sick. `kraftd.sick.brokers` exists
+    /// only as a dynamic config.
     pub fn sick_brokers(image: &'a Image) -> BrokerList<'a> {
         BrokerList(own::stored(image, SICK_BROKERS))
     }
@@ -111,44 +126,51 @@ impl<'a> SafeguardPolicy<'a> {
         SickBrokerAction::of(self.value(SICK_ACTION))
     }
 
+    /// The brokers whose replicas may lead from a new disk at once, as in Kafka.
     pub fn trusted_disks(self) -> BrokerList<'a> {
-        match self.is_off_by_opt_out(TRUSTED_DISKS) {
-            true => BrokerList(Some("*")),
-            false => BrokerList(self.value(TRUSTED_DISKS)),
+        if self.is_off_by_opt_out(TRUSTED_DISKS) {
+            BrokerList(Some("*"))
+        } else {
+            BrokerList(self.value(TRUSTED_DISKS))
         }
     }
 
-    /// Whether the new disk of any broker can be kept from leading.
+    /// Whether replicas on a replaced disk can be kept from leading, that is, not all brokers'
+    /// disks are trusted.
     pub fn holds_replaced_disks(self) -> bool {
-        self.trusted_disks().0 != Some("*")
+        !self.trusted_disks().is_wildcard()
     }
 
-    /// The longest wait of a doubtful election; 0 turns the comparison off.
+    /// How long an election waits for the answers in a log comparison; 0 turns comparisons off.
     pub fn compare_ms(self) -> u64 {
-        match self.is_off_by_opt_out(COMPARE_MS) {
-            true => 0,
-            false => self.configured_compare_ms(),
+        if self.is_off_by_opt_out(COMPARE_MS) {
+            0
+        } else {
+            self.configured_compare_ms()
         }
     }
 
-    /// Whether the controller queries the brokers, if only for its reports.
+    /// Whether the controller queries the brokers about their logs, for log comparisons or to
+    /// detect sick brokers.
     pub fn sends_queries(self) -> bool {
-        let has_use =
+        let needs_answers =
             !self.is_off_by_opt_out(COMPARE_MS) || self.sick_action() != SickBrokerAction::Off;
-        has_use && self.configured_compare_ms() > 0
+        needs_answers && self.configured_compare_ms() > 0
     }
 
     fn configured_compare_ms(self) -> u64 {
         let value = self.value(COMPARE_MS).and_then(|text| text.parse().ok());
-        value.unwrap_or_else(|| self.file.compare_ms())
+        value.unwrap_or_else(|| self.static_config.compare_ms())
     }
 
-    /// Whether the operator has set that time, which then applies to every replica.
+    /// Whether the operator has set `kraftd.election.compare.ms`. An election then waits that long
+    /// for every replica.
     pub fn has_explicit_compare_ms(self) -> bool {
         self.value(COMPARE_MS).is_some()
     }
 
-    /// The longest hold of a shutdown; 0 turns the guard off, and releases held brokers.
+    /// The longest time for which a controlled shutdown is delayed. 0 turns the shutdown guard off,
+    /// and releases the brokers that are waiting.
     pub fn shutdown_guard_ms(self) -> u64 {
         let value = self
             .value(SHUTDOWN_GUARD)
@@ -169,17 +191,18 @@ impl<'a> SafeguardPolicy<'a> {
     }
 
     pub fn detects_crashes(self) -> bool {
-        self.flag(CRASH_DETECTION)
+        self.boolean(CRASH_DETECTION)
             .unwrap_or_else(|| self.protections_enabled())
     }
 
-    /// Whether the operator has chosen the early fencing, also where it can cost messages.
+    /// Whether the operator has explicitly enabled crash detection. It then also fences the brokers
+    /// of topics with unclean elections early, although that can cost messages.
     pub fn detects_all_crashes(self) -> bool {
-        self.flag(CRASH_DETECTION) == Some(true)
+        self.boolean(CRASH_DETECTION) == Some(true)
     }
 }
 
-/// The values of `kraftd.sick.broker.action`.
+/// What the controller does about sick brokers: the values of `kraftd.sick.broker.action`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SickBrokerAction {
     Off,
@@ -188,6 +211,7 @@ pub enum SickBrokerAction {
 }
 
 impl SickBrokerAction {
+    /// Parses the config's value. A missing or unknown value means `report`.
     #[must_use]
     pub fn of(value: Option<&str>) -> Self {
         match value.map(str::trim) {
@@ -198,25 +222,35 @@ impl SickBrokerAction {
     }
 }
 
-/// The value of a key with broker ids.
+/// The unparsed value of a config with a comma-separated list of broker ids; `None` if it is not
+/// set.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct BrokerList<'a>(pub Option<&'a str>);
 
 impl BrokerList<'_> {
+    /// Whether the config has any value, even an empty one.
     pub const fn is_set(self) -> bool {
         self.0.is_some()
     }
 
-    pub fn ids(self) -> impl Iterator<Item = i32> {
-        self.0
-            .into_iter()
-            .flat_map(|it| it.split(','))
-            .filter_map(|it| it.trim().parse().ok())
+    /// Whether the whole value is `*`, which stands for all brokers.
+    pub fn is_wildcard(self) -> bool {
+        self.0 == Some("*")
     }
 
+    /// The broker ids in the list. Entries that are not numbers, such as `*`, are skipped.
+    pub fn ids(self) -> impl Iterator<Item = i32> {
+        let Self(value) = self;
+        value
+            .into_iter()
+            .flat_map(|list| list.split(','))
+            .filter_map(|entry| entry.trim().parse().ok())
+    }
+
+    /// Whether the list has the entry `id` or `*`.
     pub fn contains(self, id: i32) -> bool {
+        let Self(value) = self;
         let matches = |entry: &str| entry == "*" || entry.parse() == Ok(id);
-        self.0
-            .is_some_and(|it| it.split(',').map(str::trim).any(matches))
+        value.is_some_and(|list| list.split(',').map(str::trim).any(matches))
     }
 }

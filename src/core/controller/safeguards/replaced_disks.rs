@@ -1,22 +1,23 @@
-//! The hold on a replaced disk.
+//! Keeps a replica on a replaced disk from becoming the leader and erasing the other replicas.
 //!
-//! A broker creates the replicas of a lost directory anew, and reports them. Kafka then elects the
-//! empty replica, and the others truncate their logs. So while a partition has no leader, kraftd
-//! refuses that report if another replica has kept its directory since the last leader. A topic
-//! with unclean elections has chosen availability, and gets Kafka's choice.
+//! A broker recreates the replicas of a lost log directory, and *reports* their new directory with
+//! AssignReplicasToDirs. Kafka then elects the empty replica, and the others truncate their logs.
+//! So while a partition has no leader, kraftd refuses that report if another replica has kept its
+//! directory since the last leader. The replica stays offline: it is *on hold*. A topic that allows
+//! unclean elections has chosen availability, and gets the replica that Kafka would elect.
 //!
-//! A new process that waits for the end of the old one's session reports its directories already,
-//! with the old broker epoch from the metadata. Its registration would then put the replicas online
-//! without a check, so such a report waits for the registration. As in Kafka, its replicas leave
-//! their in-sync sets at once. A report also waits while the leader seems dead: the empty replica
-//! would count as one that this leader has filled.
+//! A report can also be *premature*. A new process that waits for the end of the old one's session
+//! reports its directories already, with the old broker epoch from the metadata. Its registration
+//! would then put the replicas online without a check, so such a report waits for the registration.
+//! As in Kafka, its replicas leave their ISRs at once. A report also waits while the leader seems
+//! dead: the empty replica would count as one that this leader has filled.
 //!
 //! A broker repeats a refused report only after up to 10 s. So the controller remembers the report,
-//! writes it when the hold ends, and then elects.
+//! writes it when the hold ends, and then elects a leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::log_comparison::doubts::DeferredElection;
+use super::log_comparison::gate::DeferredElection;
 use super::{BrokerList, DecisionDraft, SafeguardPolicy};
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
@@ -28,238 +29,318 @@ use crate::records::VersionedRecord;
 use crate::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED, is_reserved};
 use crate::types::{BrokerEpoch, Instant, NodeId, Uuid};
 
-/// The time between two checks of the remembered reports.
-const PERIOD_MS: u64 = 100;
+/// The interval between two checks of the pending reports, once a check has changed nothing.
+const CHECK_INTERVAL_MS: u64 = 100;
 
-/// The rule, on one image.
+/// Why the controller refuses a broker's report of a replica's log directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::controller) enum DirectoryRefusal {
+    /// The replica could be elected, and erase the data that another replica has kept.
+    CouldErase,
+    /// The reporting process may not be registered yet, or the partition's leader seems dead.
+    Premature,
+    /// The report comes from a second process with the id of a running broker.
+    Foreign,
+}
+
+/// Judges reports of replica directories against the metadata and the sessions of one moment.
 pub(in crate::controller) struct ReplacedDiskRule<'a> {
     rules: Rules<'a>,
-    configs: ElectionConfigs<'a>,
-    /// Nothing shows that the registered processes of these brokers still run.
-    absent: BTreeSet<i32>,
-    /// The operator has copied the files of these brokers to their new directories.
-    trusted: BrokerList<'a>,
+    election_configs: ElectionConfigs<'a>,
+    /// The brokers whose registered processes may have ended, to judge by their sessions.
+    absent_brokers: BTreeSet<i32>,
+    /// The brokers whose new directories the operator has declared to be complete copies.
+    trusted_brokers: BrokerList<'a>,
 }
 
 impl<'a> ReplacedDiskRule<'a> {
     pub(in crate::controller) fn new(view: &View<'a>, sessions: &Sessions) -> Self {
         let brokers = view.image.brokers().values();
         Self {
-            absent: brokers
-                .filter(|it| sessions.is_absent(view, it))
-                .map(|it| it.id.0)
+            absent_brokers: brokers
+                .filter(|broker| sessions.is_absent(view, broker))
+                .map(|broker| broker.id.0)
                 .collect(),
             rules: Rules::new(SafeguardPolicy::of(view)),
-            configs: ElectionConfigs::new(view),
-            trusted: SafeguardPolicy::of(view).trusted_disks(),
+            election_configs: ElectionConfigs::new(view),
+            trusted_brokers: SafeguardPolicy::of(view).trusted_disks(),
         }
     }
 
-    fn concerns(&self, found: FoundPartition<'_>, broker: NodeId) -> bool {
-        let (topic, it) = (found.topic, found.state);
-        it.replicas().len() > 1
-            && !self.trusted.contains(broker.0)
-            && !self.configs.allows_unclean(topic)
+    /// Whether this safeguard covers the replica of `broker`: the partition has other replicas, the
+    /// broker's disks are not trusted, and the topic forbids unclean elections.
+    fn applies_to(&self, found: FoundPartition<'_>, broker: NodeId) -> bool {
+        found.state.replicas().len() > 1
+            && !self.trusted_brokers.contains(broker.0)
+            && !self.election_configs.allows_unclean(found.topic)
     }
 
-    /// Why the report of this directory must wait.
-    fn refusal(
+    /// Why the report that the replica of `broker` is in `directory` must be refused for now, or
+    /// `None` if it can be accepted.
+    fn refusal_reason(
         &self,
         found: FoundPartition<'_>,
         broker: &Broker,
         directory: Uuid,
     ) -> Option<DirectoryRefusal> {
-        let is_protected = |id: &i32| {
-            let is_online = self.rules.image.has_online_replica(found.state, *id);
-            (is_online && !self.rules.image.is_blank(found, *id)) || self.trusted.contains(*id)
+        let image = self.rules.image;
+        let partition = found.state;
+        let leader = partition.leader();
+        let comes_online = self.brings_replica_online(partition, broker, directory);
+
+        let may_have_data = |id: &i32| {
+            (image.has_online_replica(partition, *id) && !image.is_blank(found, *id))
+                || self.trusted_brokers.contains(*id)
         };
-        let (leader, is_new) = (
-            found.state.leader(),
-            self.comes_online(found.state, broker, directory),
-        );
-        let is_unknown = !is_reserved(directory) && !broker.has_online_dir(directory);
-        // A process that lacks one of several disks creates its replicas on the remaining ones.
-        let is_left = |old| old != directory && broker.directories.contains(&old);
-        let is_move =
-            !is_reserved(directory) && found.state.directory_of(broker.id.0).is_some_and(is_left);
-        let is_early = ((is_unknown || is_move) && self.absent.contains(&broker.id.0))
-            || (is_new && self.absent.contains(&leader));
-        let why = match is_new && leader < 0 && found.state.replicas().iter().any(is_protected) {
-            true => Some(DirectoryRefusal::CouldErase),
-            false => is_early.then_some(DirectoryRefusal::Early),
+        let could_erase =
+            comes_online && leader < 0 && partition.replicas().iter().any(may_have_data);
+
+        // A new process reports a directory that is not registered. Or, if it lacks one of several
+        // disks, it recreates the replicas of that disk in the remaining directories.
+        let is_unregistered = !is_reserved(directory) && !broker.has_online_dir(directory);
+        let is_move = !is_reserved(directory)
+            && partition
+                .directory_of(broker.id.0)
+                .is_some_and(|old| old != directory && broker.directories.contains(&old));
+        let may_be_from_new_process =
+            (is_unregistered || is_move) && self.absent_brokers.contains(&broker.id.0);
+        let has_dead_leader = comes_online && self.absent_brokers.contains(&leader);
+
+        let reason = if could_erase {
+            DirectoryRefusal::CouldErase
+        } else if may_be_from_new_process || has_dead_leader {
+            DirectoryRefusal::Premature
+        } else {
+            return None;
         };
-        why.filter(|_| self.concerns(found, broker.id))
+        self.applies_to(found, broker.id).then_some(reason)
     }
 
-    /// For a broker that registers none of its previous directories: the changes that put its
-    /// replicas without a directory id into a previous one. They would count as online otherwise.
-    pub(in crate::controller) fn pin_replicas(
+    /// If a broker registers none of its `previous` directories, returns the records that assign
+    /// its replicas without a directory id to one of those. They would otherwise count as online.
+    pub(in crate::controller) fn pin_replicas_to_old_directory(
         &self,
-        old: &'a Broker,
-        new: &[Uuid],
+        previous: &'a Broker,
+        new_directories: &[Uuid],
     ) -> impl Iterator<Item = VersionedRecord> {
-        let is_replaced = !new.iter().any(|it| old.directories.contains(it));
-        let previous = old.directories.first().filter(|_| is_replaced);
-        previous.into_iter().flat_map(move |previous| {
-            let (image, start) = (self.rules.image, ScanPosition::default());
-            let without_id = image.partitions_in_directories_from(
-                old.id,
-                &[DIR_MIGRATING, DIR_UNASSIGNED],
-                start,
-            );
-            let wanted = without_id.filter(|it| self.concerns(it.1, old.id));
-            wanted.filter_map(|it| {
-                self.change(it.1)
-                    .directory(old.id.0, *previous)
-                    .assignment_record()
-            })
+        let keeps_a_directory = new_directories
+            .iter()
+            .any(|directory| previous.directories.contains(directory));
+        let old_directory = if keeps_a_directory {
+            None
+        } else {
+            previous.directories.first()
+        };
+
+        old_directory.into_iter().flat_map(move |old_directory| {
+            self.rules
+                .image
+                .partitions_in_directories_from(
+                    previous.id,
+                    &[DIR_MIGRATING, DIR_UNASSIGNED],
+                    ScanPosition::default(),
+                )
+                .filter(|(_, found)| self.applies_to(*found, previous.id))
+                .filter_map(|(_, found)| self.assignment_record(found, previous.id, *old_directory))
         })
     }
 
-    /// Starts a comparison if Java would elect this replica: it may be a complete copy.
-    fn compare(&self, found: FoundPartition<'a>, broker: &Broker, records: &mut DecisionDraft<'_>) {
+    /// Starts a log comparison if Kafka would elect the held replica of `broker`, because the new
+    /// disk may be a complete copy.
+    fn start_comparison(
+        &self,
+        found: FoundPartition<'a>,
+        broker: &Broker,
+        draft: &mut DecisionDraft<'_>,
+    ) {
         let may_lead = |id| id == broker.id.0 && broker.is_active();
-        let choice = self.change(found).may_lead(&may_lead).choice();
-        if records
+        let choice = self.new_change(found).may_lead(&may_lead).choice();
+        let can_compare = draft
             .gate
             .as_ref()
-            .is_some_and(|gate| gate.can_compare(found))
-        {
-            records
-                .deferred
-                .extend(choice.map(|choice| DeferredElection::new(found, choice)));
+            .is_some_and(|gate| gate.can_compare(found));
+        if can_compare && let Some(choice) = choice {
+            draft.deferred.push(DeferredElection::new(found, choice));
         }
     }
 
-    fn change(&self, found: FoundPartition<'a>) -> Change<'a> {
-        Change::new(
-            self.rules,
-            found,
-            self.configs.of_topic(found.topic).min_isr,
-        )
+    fn new_change(&self, found: FoundPartition<'a>) -> Change<'a> {
+        let min_isr = self.election_configs.of_topic(found.topic).min_isr;
+        Change::new(self.rules, found, min_isr)
     }
 
-    fn comes_online(&self, partition: Partition<'_>, broker: &Broker, directory: Uuid) -> bool {
+    /// The record that assigns the replica of `broker` to `directory`, unless nothing changes.
+    fn assignment_record(
+        &self,
+        found: FoundPartition<'a>,
+        broker: NodeId,
+        directory: Uuid,
+    ) -> Option<VersionedRecord> {
+        self.new_change(found)
+            .directory(broker.0, directory)
+            .assignment_record()
+    }
+
+    /// Whether the replica of `broker` is offline now, and would be online in `directory`.
+    fn brings_replica_online(
+        &self,
+        partition: Partition<'_>,
+        broker: &Broker,
+        directory: Uuid,
+    ) -> bool {
         partition.replicas().contains(&broker.id.0)
             && !self.rules.image.has_online_replica(partition, broker.id.0)
             && broker.directories.contains(&directory)
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::controller) enum DirectoryRefusal {
-    CouldErase,
-    /// The process may not be registered yet, or the leader seems dead.
-    Early,
-    /// See `second_process.rs`.
-    Foreign,
+/// Identifies the replica of one partition on one broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ReplicaKey {
+    partition: PartitionKey,
+    broker: NodeId,
 }
 
-type Key = (PartitionKey, NodeId);
-
-#[derive(Debug)]
-struct Report {
-    epoch: BrokerEpoch,
-    directory: Uuid,
-    /// The broker has been unfenced with this directory.
-    has_run: bool,
-}
-
-impl Report {
-    /// Whether the reporting process has ended. The next one may have the old disk again.
-    fn check_outdated(&mut self, broker: &Broker) -> bool {
-        self.has_run |= !broker.fenced && broker.directories.contains(&self.directory);
-        self.has_run && broker.fenced
+impl ReplicaKey {
+    /// The partition and the broker, or `None` if either no longer exists.
+    fn resolve(self, image: &Image) -> Option<(FoundPartition<'_>, &Broker)> {
+        image.find(self.partition).zip(image.broker(self.broker))
     }
 }
 
-/// The reports of new directories that wait for the end of a hold, or for their election.
-#[derive(Debug, Default)]
-pub(in crate::controller) struct NewDisks {
-    reports: BTreeMap<Key, Report>,
-    /// When a report of each broker was last refused.
-    pub(in crate::controller) refusals: BTreeMap<NodeId, Instant>,
-    /// When the next step begins, and with which report.
-    next: (Instant, Option<Key>),
-    /// So many reports were checked since the last change.
-    unchanged: usize,
+/// A broker's report of the log directory of one of its replicas.
+#[derive(Debug)]
+struct DirectoryReport {
+    broker_epoch: BrokerEpoch,
+    directory: Uuid,
+    /// Whether we have seen the broker unfenced with this directory in its registration.
+    was_unfenced: bool,
 }
 
-impl NewDisks {
+impl DirectoryReport {
+    fn on_broker_seen(&mut self, broker: &Broker) {
+        self.was_unfenced |= !broker.fenced && broker.directories.contains(&self.directory);
+    }
+
+    /// Whether the reporting process has ended. The next process may have the old disk again.
+    fn is_outdated(&self, broker: &Broker) -> bool {
+        self.was_unfenced && broker.fenced
+    }
+
+    /// Whether the metadata still lacks this report, and the broker has not registered since.
+    fn awaits_registration(&self, found: FoundPartition<'_>, broker: &Broker) -> bool {
+        let assigned = found.state.directory_of(broker.id.0);
+        broker.epoch == self.broker_epoch && assigned.is_some_and(|old| old != self.directory)
+    }
+}
+
+/// The directory reports that the controller has refused for now, or has accepted for a leaderless
+/// partition that still needs its election.
+#[derive(Debug, Default)]
+pub(in crate::controller) struct PendingDirectoryReports {
+    reports: BTreeMap<ReplicaKey, DirectoryReport>,
+    /// For each broker, when one of its replicas was last kept on hold.
+    pub(in crate::controller) last_held_at: BTreeMap<NodeId, Instant>,
+    next_step_at: Instant,
+    /// The report with which the next step begins; `None` to begin with the first one.
+    resume_at: Option<ReplicaKey>,
+    /// How many reports the steps have checked since the last one that changed something.
+    checked_without_change: usize,
+}
+
+impl PendingDirectoryReports {
+    /// When [`Self::step`] must run next.
     pub(in crate::controller) fn due(&self) -> Instant {
         if self.reports.is_empty() {
             Instant::NEVER
         } else {
-            self.next.0
+            self.next_step_at
         }
     }
 
-    /// Notes the reported directory of a replica. Returns why the report must be refused.
-    pub(super) fn refusal(
+    /// Decides on a report that the replica of `broker` is in `directory`, and remembers the report
+    /// if it needs later work. Returns the reason for a refusal, or `None` to accept the report.
+    pub(super) fn decide_report(
         &mut self,
-        hold: &ReplacedDiskRule<'_>,
+        rule: &ReplacedDiskRule<'_>,
         found: FoundPartition<'_>,
         broker: &Broker,
         directory: Uuid,
     ) -> Option<DirectoryRefusal> {
-        let key = (found.key(), broker.id);
-        let is_new = found.state.leader() < 0 && hold.comes_online(found.state, broker, directory);
-        let refusal = hold.refusal(found, broker, directory);
-        // With `*`, the replica waits for the next unfencing or periodic election, as in Kafka.
-        let is_wanted = is_new && (hold.trusted.0 != Some("*") || self.reports.contains_key(&key));
-        if is_wanted || refusal.is_some() {
-            let has_run = !broker.fenced && broker.directories.contains(&directory);
-            self.reports.insert(
-                key,
-                Report {
-                    epoch: broker.epoch,
-                    directory,
-                    has_run,
-                },
-            );
+        let key = ReplicaKey {
+            partition: found.key(),
+            broker: broker.id,
+        };
+        let refusal = rule.refusal_reason(found, broker, directory);
+
+        // If all disks are trusted, the replica waits for the next unfencing or periodic election,
+        // as in Kafka.
+        let needs_election = found.state.leader() < 0
+            && rule.brings_replica_online(found.state, broker, directory)
+            && (!rule.trusted_brokers.is_wildcard() || self.reports.contains_key(&key));
+
+        if needs_election || refusal.is_some() {
+            let mut report = DirectoryReport {
+                broker_epoch: broker.epoch,
+                directory,
+                was_unfenced: false,
+            };
+            report.on_broker_seen(broker);
+            self.reports.insert(key, report);
         } else if found.state.directory_of(broker.id.0) != Some(directory) {
             self.reports.remove(&key);
         }
         refusal
     }
 
-    /// A partition with a refused report, whose leader is missing or seems dead.
-    pub(super) fn first_on_hold<'a>(
+    /// The first partition that has a refused report, and whose leader is missing or seems dead.
+    pub(super) fn first_held_partition<'a>(
         &self,
-        hold: &ReplacedDiskRule<'a>,
+        rule: &ReplacedDiskRule<'a>,
     ) -> Option<FoundPartition<'a>> {
         self.reports.iter().find_map(|(key, report)| {
-            let (found, broker) = find(hold.rules.image, *key)?;
-            hold.refusal(found, broker, report.directory)?;
+            let (found, broker) = key.resolve(rule.rules.image)?;
+            let is_refused = rule
+                .refusal_reason(found, broker, report.directory)
+                .is_some();
             let leader = found.state.leader();
-            (leader < 0 || hold.absent.contains(&leader)).then_some(found)
+            (is_refused && (leader < 0 || rule.absent_brokers.contains(&leader))).then_some(found)
         })
     }
 
-    /// The registered directory that the broker has reported for this replica.
-    pub(in crate::controller) fn reported(
+    /// The directory in the pending report for the replica on broker `id`, provided that the broker
+    /// has registered that directory.
+    pub(in crate::controller) fn reported_directory(
         &self,
         image: &Image,
         found: FoundPartition<'_>,
         id: NodeId,
     ) -> Option<Uuid> {
-        let directory = self.reports.get(&(found.key(), id))?.directory;
-        image
-            .broker(id)?
-            .directories
-            .contains(&directory)
-            .then_some(directory)
+        let key = ReplicaKey {
+            partition: found.key(),
+            broker: id,
+        };
+        let directory = self.reports.get(&key)?.directory;
+        let is_registered = image.broker(id)?.directories.contains(&directory);
+        is_registered.then_some(directory)
     }
 
-    /// A registration can end a hold, and the unfencing that follows must find the replicas online.
-    pub(in crate::controller) fn check_now(&mut self) {
-        (self.next, self.unchanged) = Default::default();
+    /// Makes a check of all pending reports due at once. A broker's registration can end a hold,
+    /// and the unfencing that follows must find the replicas online.
+    pub(in crate::controller) fn schedule_check_now(&mut self) {
+        self.next_step_at = Instant::default();
+        self.resume_at = None;
+        self.checked_without_change = 0;
     }
 
-    pub(super) fn note_refusal(&mut self, view: &View<'_>, id: NodeId) {
-        self.refusals
+    /// Records for `kraftd status` that a replica of broker `id` is on hold. The first time for a
+    /// broker, this also logs a warning.
+    pub(super) fn on_replica_held(&mut self, view: &View<'_>, id: NodeId) {
+        self.last_held_at
             .retain(|id, _| view.image.broker(*id).is_some());
-        if self.refusals.insert(id, view.now.instant).is_none() {
+
+        let previous = self.last_held_at.insert(id, view.now.instant);
+        if previous.is_none() {
             tracing::warn!(
                 "Broker {id} has a new log directory for partitions without a leader. These \
                  replicas do not lead while another one has its data; see `kraftd status`"
@@ -267,79 +348,86 @@ impl NewDisks {
         }
     }
 
-    /// Checks a slice of the reports. It writes those that may pass, and elects a round later.
+    /// Checks the next batch of pending reports, and writes those that are no longer refused. A
+    /// later step finds such a report complete, and elects a leader if the partition has none.
     pub(in crate::controller) fn step(
         &mut self,
         view: &View<'_>,
         sessions: &Sessions,
-        records: &mut DecisionDraft<'_>,
+        draft: &mut DecisionDraft<'_>,
     ) {
-        let (hold, now) = (ReplacedDiskRule::new(view, sessions), view.now.instant);
-        let (mut done, mut changed) = (Vec::new(), None);
-        let mut waiting = BTreeSet::new();
-        let mut reports = match self.next.1 {
+        let rule = ReplacedDiskRule::new(view, sessions);
+        let mut finished = Vec::new();
+        let mut held_brokers = BTreeSet::new();
+        let mut last_changed_partition = None;
+
+        let mut reports = match self.resume_at {
             Some(from) => self.reports.range_mut(from..),
             None => self.reports.range_mut(..),
         };
-        for (&key @ (partition, _), report) in reports.by_ref().take(view.settings.slice) {
-            self.unchanged += 1;
-            let (epoch, directory) = (report.epoch, report.directory);
-            let count = records.len();
-            match find(view.image, key).filter(|it| !report.check_outdated(it.1)) {
-                // Each record starts from the state before this step.
-                _ if changed == Some(partition) => {}
-                Some((found, broker)) if hold.comes_online(found.state, broker, directory) => {
-                    let write = || {
-                        hold.change(found)
-                            .directory(broker.id.0, directory)
-                            .assignment_record()
-                    };
-                    let refusal = hold.refusal(found, broker, directory);
-                    if refusal == Some(DirectoryRefusal::CouldErase) {
-                        waiting.insert(broker.id);
-                        hold.compare(found, broker, records);
-                    }
-                    // A dead broker would be elected, and then count as a replica with data.
-                    let seems_dead = !broker.fenced && hold.absent.contains(&broker.id.0);
-                    records.extend((refusal.is_none() && !seems_dead).then(write).flatten());
-                }
-                // An early report waits for the next registration.
+        for (&key, report) in reports.by_ref().take(view.settings.slice) {
+            self.checked_without_change += 1;
+
+            let replica = key.resolve(view.image);
+            if let Some((_, broker)) = replica {
+                report.on_broker_seen(broker);
+            }
+            let replica = replica.filter(|(_, broker)| !report.is_outdated(broker));
+
+            // Each record starts from the state before this step, so a partition gets only one.
+            if last_changed_partition == Some(key.partition) {
+                continue;
+            }
+
+            let directory = report.directory;
+            let count_before = draft.len();
+            match replica {
                 Some((found, broker))
-                    if broker.epoch == epoch
-                        && found
-                            .state
-                            .directory_of(broker.id.0)
-                            .is_some_and(|it| it != directory) => {}
-                other => {
-                    done.push(key);
-                    let leaderless = other.map(|it| it.0).filter(|it| it.state.leader() < 0);
-                    if let Some(found) = leaderless {
-                        records.add_election(hold.change(found));
+                    if rule.brings_replica_online(found.state, broker, directory) =>
+                {
+                    // A dead broker would be elected, and then count as a replica with data.
+                    let seems_dead = !broker.fenced && rule.absent_brokers.contains(&broker.id.0);
+                    match rule.refusal_reason(found, broker, directory) {
+                        Some(DirectoryRefusal::CouldErase) => {
+                            held_brokers.insert(broker.id);
+                            rule.start_comparison(found, broker, draft);
+                        }
+                        None if !seems_dead => {
+                            draft.extend(rule.assignment_record(found, broker.id, directory));
+                        }
+                        _ => {}
                     }
                 }
+                Some((found, broker)) if report.awaits_registration(found, broker) => {}
+                Some((found, _)) => {
+                    finished.push(key);
+                    if found.state.leader() < 0 {
+                        draft.add_election(rule.new_change(found));
+                    }
+                }
+                None => finished.push(key),
             }
-            if records.len() > count {
-                changed = Some(partition);
+            if draft.len() > count_before {
+                last_changed_partition = Some(key.partition);
             }
         }
-        let rest = reports.next().map(|it| *it.0);
-        if !records.is_empty() || !done.is_empty() {
-            self.unchanged = 0;
+        self.resume_at = reports.next().map(|(key, _)| *key);
+
+        // Steps follow each other at once until all reports have been checked without a change.
+        if !draft.is_empty() || !finished.is_empty() {
+            self.checked_without_change = 0;
         }
-        let is_settled = self.unchanged >= self.reports.len();
-        let pause_ms = if is_settled { PERIOD_MS } else { 0 };
-        self.next = (now.plus_ms(pause_ms), rest);
-        // An early report becomes a hold without another request, and `status` must know at once.
-        waiting
-            .into_iter()
-            .for_each(|id| self.note_refusal(view, id));
-        for key in done {
+        let is_settled = self.checked_without_change >= self.reports.len();
+        let delay_ms = if is_settled { CHECK_INTERVAL_MS } else { 0 };
+        self.next_step_at = view.now.instant.plus_ms(delay_ms);
+
+        // A premature report can become a hold without another request from the broker, and
+        // `kraftd status` must know that at once.
+        for id in held_brokers {
+            self.on_replica_held(view, id);
+        }
+        for key in finished {
             self.reports.remove(&key);
         }
     }
-}
-
-/// `None` if the partition or the broker no longer exists.
-fn find(image: &Image, (partition, id): Key) -> Option<(FoundPartition<'_>, &Broker)> {
-    image.find(partition).zip(image.broker(id))
 }

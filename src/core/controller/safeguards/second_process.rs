@@ -1,14 +1,16 @@
-//! A second process with the id of a running broker.
+//! Keeps a second process with the id of a running broker from taking that broker's replicas
+//! offline.
 //!
-//! Its registration is refused, but it reads the broker's epoch from the metadata, and reports its
-//! own directories with it. Kafka then takes the replicas of the registered process offline.
+//! The second process cannot register. But it reads the broker's epoch from the metadata, and uses
+//! it to report its own log directories. Kafka then takes the replicas of the registered process
+//! offline.
 //!
-//! The report can arrive before the registration, above all at a new active controller. So a
-//! directory is *foreign* if the registered process has never named it: neither in its
+//! That report can arrive before the attempt to register, above all at a new active controller. So
+//! a directory is *foreign* if the registered process has never named it: neither in its
 //! registration, nor as failed in a heartbeat. Each heartbeat repeats all failed directories.
 //!
 //! A broker that returns on a new disk sends the same requests. Only the heartbeats of the
-//! registered process tell both apart, so the rule ends with them.
+//! registered process tell the two cases apart, so the refusals end when those heartbeats do.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,106 +21,153 @@ use crate::image::Broker;
 use crate::types::ids::is_reserved;
 use crate::types::{BrokerEpoch, Instant, NodeId, Uuid};
 
-/// A refused process counts for so long, or for a longer session. It tries again within half a
-/// session, and exits after a minute; a supervisor may then start it again.
-const CLAIM_MS: u64 = 30_000;
-/// For each broker, which chooses the ids.
-const FAILED_MAX: usize = 1_000;
+/// For how long after its refused registration a second process counts as running, unless the
+/// session timeout is longer. It retries within half a session timeout, and exits after a minute;
+/// a supervisor may then start it again.
+const DUPLICATE_LIFETIME_MS: u64 = 30_000;
+/// The limit on the failed directories that we remember per broker, since the broker chooses them.
+const FAILED_DIRECTORIES_MAX: usize = 1_000;
 
-/// A refused registration.
-struct Claim {
-    at: Instant,
-    /// The first advertised listener.
+/// A registration that was refused because another process has a session with the same broker id.
+struct DuplicateRegistration {
+    refused_at: Instant,
+    /// The address of the first listener that the refused process advertises.
     address: Option<String>,
 }
 
-/// What the controller has seen during one broker epoch.
+/// The evidence on second processes that the controller has collected during one broker epoch.
 #[derive(Default)]
-struct Seen {
-    failed: BTreeSet<Uuid>,
-    /// The last claim since the last heartbeat. The registered process may have crashed.
-    open: Option<Claim>,
-    /// The last claim that a heartbeat has followed: two processes have run at once.
-    confirmed: Option<Claim>,
+struct DuplicateEvidence {
+    /// The directories that the registered process has named as failed in its heartbeats.
+    failed_directories: BTreeSet<Uuid>,
+    /// The last duplicate registration since the last heartbeat. It may come from a restart after a
+    /// crash of the registered process.
+    unconfirmed: Option<DuplicateRegistration>,
+    /// The last duplicate registration that a heartbeat has followed, which proves that two
+    /// processes ran at the same time.
+    confirmed: Option<DuplicateRegistration>,
 }
 
-/// Has at most one entry for each registered broker.
+/// Recognizes the directory reports of a second process with the id of a running broker.
 #[derive(Default)]
-pub(super) struct SecondProcesses(BTreeMap<(NodeId, BrokerEpoch), Seen>);
+pub(super) struct SecondProcessDetector {
+    /// Has at most one entry for each registered broker.
+    evidence: BTreeMap<(NodeId, BrokerEpoch), DuplicateEvidence>,
+}
 
-impl SecondProcesses {
-    fn entry(&mut self, view: &View<'_>, broker: &Broker) -> &mut Seen {
+impl SecondProcessDetector {
+    /// The evidence for the current epoch of `broker`. Creating it evicts that of all ended epochs.
+    fn evidence_mut(&mut self, view: &View<'_>, broker: &Broker) -> &mut DuplicateEvidence {
         let key = (broker.id, broker.epoch);
-        if !self.0.contains_key(&key) {
-            let current = |id| view.image.broker(id).map(|known| known.epoch);
-            self.0.retain(|(id, epoch), _| current(*id) == Some(*epoch));
+        if !self.evidence.contains_key(&key) {
+            let current_epoch = |id| view.image.broker(id).map(|registered| registered.epoch);
+            self.evidence
+                .retain(|(id, epoch), _| current_epoch(*id) == Some(*epoch));
         }
-        self.0.entry(key).or_default()
+        self.evidence.entry(key).or_default()
     }
 
-    pub(super) fn on_refusal(&mut self, view: &View<'_>, broker: &Broker, address: Option<String>) {
-        let at = view.now.instant;
-        self.entry(view, broker).open = Some(Claim { at, address });
+    pub(super) fn on_duplicate_registration(
+        &mut self,
+        view: &View<'_>,
+        broker: &Broker,
+        address: Option<String>,
+    ) {
+        self.evidence_mut(view, broker).unconfirmed = Some(DuplicateRegistration {
+            refused_at: view.now.instant,
+            address,
+        });
     }
 
-    pub(super) fn on_heartbeat(&mut self, view: &View<'_>, broker: &Broker, failed: &[Uuid]) {
-        if !failed.is_empty() {
-            let known = &mut self.entry(view, broker).failed;
-            known.extend(failed.iter().take(FAILED_MAX - known.len()));
+    pub(super) fn on_heartbeat(
+        &mut self,
+        view: &View<'_>,
+        broker: &Broker,
+        failed_directories: &[Uuid],
+    ) {
+        if !failed_directories.is_empty() {
+            let known = &mut self.evidence_mut(view, broker).failed_directories;
+            known.extend(
+                failed_directories
+                    .iter()
+                    .take(FAILED_DIRECTORIES_MAX - known.len()),
+            );
         }
-        if let Some(seen) = self.0.get_mut(&(broker.id, broker.epoch))
-            && let Some(claim) = seen.open.take()
+
+        // The registered process is alive, so the refused registration came from a second one.
+        if let Some(evidence) = self.evidence.get_mut(&(broker.id, broker.epoch))
+            && let Some(duplicate) = evidence.unconfirmed.take()
         {
-            seen.confirmed = Some(claim);
+            evidence.confirmed = Some(duplicate);
         }
     }
 
-    /// The confirmed claim, while both processes seem to run.
-    fn claim(&self, view: &View<'_>, sessions: &Sessions, broker: &Broker) -> Option<&Claim> {
-        let (now, session_ms) = (view.now.instant, view.settings.session_timeout_ms);
-        let claim = self.0.get(&(broker.id, broker.epoch))?.confirmed.as_ref()?;
-        let is_recent = now.since(claim.at) <= CLAIM_MS.max(session_ms);
+    /// The confirmed duplicate registration for `broker`, for as long as both processes seem to
+    /// run.
+    fn running_duplicate(
+        &self,
+        view: &View<'_>,
+        sessions: &Sessions,
+        broker: &Broker,
+    ) -> Option<&DuplicateRegistration> {
+        let now = view.now.instant;
+        let session_ms = view.settings.session_timeout_ms;
+        let duplicate = self
+            .evidence
+            .get(&(broker.id, broker.epoch))?
+            .confirmed
+            .as_ref()?;
+
+        let is_recent = now.since(duplicate.refused_at) <= DUPLICATE_LIFETIME_MS.max(session_ms);
         (is_recent && sessions.has_session(broker.id, broker.epoch, now, session_ms))
-            .then_some(claim)
+            .then_some(duplicate)
     }
 
-    /// Whether the report of this directory must change nothing.
-    pub(super) fn refuses(
+    /// Whether a report of `directory` must be refused, because the registered process of `broker`
+    /// still runs and has never named that directory.
+    pub(super) fn is_foreign_directory(
         &self,
         view: &View<'_>,
         sessions: &Sessions,
         broker: &Broker,
         directory: Uuid,
     ) -> bool {
-        let seen = self.0.get(&(broker.id, broker.epoch));
-        let has_failed = seen.is_some_and(|seen| seen.failed.contains(&directory));
+        let evidence = self.evidence.get(&(broker.id, broker.epoch));
+        let has_failed =
+            evidence.is_some_and(|evidence| evidence.failed_directories.contains(&directory));
         if is_reserved(directory) || broker.has_online_dir(directory) || has_failed {
             return false;
         }
-        let is_confirmed = self.claim(view, sessions, broker).is_some();
-        let is_running = is_confirmed || is_on_time(view, sessions, broker);
+
+        let is_confirmed = self.running_duplicate(view, sessions, broker).is_some();
+        let is_running = is_confirmed || has_missed_no_heartbeat(view, sessions, broker);
         is_running && SafeguardPolicy::of(view).holds_replaced_disks()
     }
 
-    /// The brokers with a second process, each with the address that this process advertises.
-    pub(super) fn confirmed(
+    /// The brokers that have a second process, each with the address that this process advertises.
+    pub(super) fn brokers_with_second_process(
         &self,
         view: &View<'_>,
         sessions: &Sessions,
     ) -> impl Iterator<Item = (NodeId, String)> {
         view.image.brokers().values().filter_map(move |broker| {
-            let address = self.claim(view, sessions, broker)?.address.clone();
+            let address = self
+                .running_duplicate(view, sessions, broker)?
+                .address
+                .clone();
             Some((broker.id, address.unwrap_or_default()))
         })
     }
 }
 
-/// Whether an unfenced broker has missed no heartbeat: for 3 s by default, which is about the
-/// shortest restart. The controller's file may lack the brokers' interval. The activation of a
-/// controller counts as a heartbeat.
-fn is_on_time(view: &View<'_>, sessions: &Sessions, broker: &Broker) -> bool {
+/// Whether `broker` is unfenced, and its last heartbeat is less than 3 s old (by default), which is
+/// about the shortest restart. The activation of a controller counts as a heartbeat.
+fn has_missed_no_heartbeat(view: &View<'_>, sessions: &Sessions, broker: &Broker) -> bool {
+    // The controller's static config may lack the brokers' heartbeat interval, so the session
+    // timeout bounds the limit.
     let session_ms = view.settings.session_timeout_ms;
     let limit_ms = (view.settings.heartbeat_interval_ms * 3 / 2).clamp(session_ms / 3, session_ms);
-    let contact = sessions.last_contact(broker.id, broker.epoch);
-    !broker.fenced && contact.is_some_and(|at| view.now.instant.since(at) < limit_ms)
+
+    let last_contact = sessions.last_contact(broker.id, broker.epoch);
+    !broker.fenced && last_contact.is_some_and(|at| view.now.instant.since(at) < limit_ms)
 }

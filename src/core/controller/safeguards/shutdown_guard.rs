@@ -1,14 +1,13 @@
-//! The shutdown guard: holds a controlled shutdown back while waiting can prevent an outage.
+//! Delays a broker's controlled shutdown while waiting for another replica can prevent an outage.
 //!
-//! A held broker gets "do not shut down", and nothing is written. A grant is the record of the
-//! controlled shutdown, so later decisions count it: those before its commit, and those of the next
-//! controller. That controller trusts no broker before its first heartbeat, and counts the limit
-//! anew.
+//! The heartbeat response tells a delayed broker not to shut down, and nothing is written. Granting
+//! a shutdown writes the record of the controlled shutdown, so all later decisions count it: those
+//! before its commit, and those of the next controller. That controller counts on no broker before
+//! its first heartbeat, and restarts the time limit.
 //!
-//! A hold keeps one partition that blocks the shutdown. Heartbeats check only that partition while
-//! it blocks, so a held broker costs no scans.
+//! For each delayed broker, we remember one partition that blocks its shutdown. Heartbeats check
+//! only that partition for as long as it blocks, so a delayed broker costs no scans.
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::SafeguardPolicy;
@@ -18,237 +17,341 @@ use crate::controller::configs::min_isr::Defaults;
 use crate::controller::partitions::rules::Rules;
 use crate::controller::partitions::stop::{Outcome, Stop, allows_unclean};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
-use crate::keys::SHUTDOWN_GUARD as KEY;
+use crate::keys::SHUTDOWN_GUARD;
 use crate::types::format::{duration, list};
 use crate::types::{BrokerEpoch, Diagnosis, Instant, NodeId};
 
-/// Why a broker cannot stop yet.
+/// Whether a broker may begin the controlled shutdown that it has requested.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::controller) enum ShutdownDecision {
+    Proceed,
+    /// The broker stays active, and asks again with its next heartbeat.
+    Wait,
+}
+
+/// A partition that a broker's shutdown would harm, unless other replicas rejoin its ISR first.
 #[derive(Clone, Debug)]
-struct Obstacle {
-    partition: PartitionKey,
+struct BlockingPartition {
+    key: PartitionKey,
+    /// Where the scan found the partition. The search for the next blocker starts there.
     position: ScanPosition,
-    waits_for: Vec<i32>,
-    /// A clause on the partition.
+    awaited_brokers: Vec<i32>,
+    /// The partition's name and what would happen to it, as a clause for log messages.
     harm: String,
-    sentence: String,
+    /// The full explanation of the delay, for the log and for `kraftd status`.
+    message: String,
 }
 
 #[derive(Clone, Debug)]
-struct Hold {
-    epoch: BrokerEpoch,
+struct DelayedShutdown {
+    broker_epoch: BrokerEpoch,
     since: Instant,
-    obstacle: Obstacle,
+    blocker: BlockingPartition,
 }
 
-/// The held brokers. An entry ends when the image shows its broker as not active.
+impl DelayedShutdown {
+    /// Whether broker `id` is still active in the broker epoch in which its shutdown was delayed.
+    fn is_current(&self, image: &Image, id: NodeId) -> bool {
+        image
+            .broker(id)
+            .is_some_and(|broker| broker.epoch == self.broker_epoch && broker.is_active())
+    }
+}
+
+/// Tracks the brokers whose controlled shutdowns the controller is delaying.
 #[derive(Debug, Default)]
 pub(in crate::controller) struct ShutdownGuard {
-    holds: BTreeMap<NodeId, Hold>,
-}
-
-fn is_current(image: &Image, id: NodeId, hold: &Hold) -> bool {
-    let broker = image.broker(id);
-    broker.is_some_and(|it| it.epoch == hold.epoch && it.is_active())
+    delayed: BTreeMap<NodeId, DelayedShutdown>,
 }
 
 impl ShutdownGuard {
-    /// Each held broker, with a sentence on what it waits for.
-    pub(super) fn holds<'a>(
+    /// The brokers whose shutdown is delayed, each with a message that says what it waits for.
+    pub(super) fn delayed_brokers<'a>(
         &'a self,
         image: &'a Image,
     ) -> impl Iterator<Item = (NodeId, String)> + 'a {
-        let holds = self.holds.iter();
-        let holds = holds.filter(|(id, hold)| is_current(image, **id, hold));
-        holds.map(|(id, hold)| (*id, hold.obstacle.sentence.clone()))
+        self.delayed
+            .iter()
+            .filter(|(id, delay)| delay.is_current(image, **id))
+            .map(|(id, delay)| (*id, delay.blocker.message.clone()))
     }
 
-    /// The broker does not want to shut down.
-    pub(super) fn forget(&mut self, id: NodeId) {
-        self.holds.remove(&id);
+    /// Ends any delay of broker `id`, because its heartbeat does not ask for a shutdown.
+    pub(super) fn on_shutdown_not_wanted(&mut self, id: NodeId) {
+        self.delayed.remove(&id);
     }
 
-    /// Decides whether an active broker that wants to shut down must wait.
-    pub(in crate::controller) fn must_wait(
+    /// Decides whether an active broker may begin the controlled shutdown that it has requested.
+    /// The brokers in `diagnoses` are sick, so we do not count on their replicas.
+    pub(in crate::controller) fn decide_shutdown(
         &mut self,
         view: &View<'_>,
         sessions: &Sessions,
-        sick: &[Diagnosis],
+        diagnoses: &[Diagnosis],
         broker: &Broker,
-    ) -> bool {
-        let (id, now, limit) = (
-            broker.id,
-            view.now.instant,
-            SafeguardPolicy::of(view).shutdown_guard_ms(),
-        );
-        self.holds.retain(|id, it| is_current(view.image, *id, it));
-        let known = self.holds.get(&id);
-        if limit == 0 && known.is_none() {
-            return false;
+    ) -> ShutdownDecision {
+        let id = broker.id;
+        let now = view.now.instant;
+        let limit_ms = SafeguardPolicy::of(view).shutdown_guard_ms();
+
+        self.delayed
+            .retain(|id, delay| delay.is_current(view.image, *id));
+        let previous = self.delayed.get(&id);
+        if limit_ms == 0 && previous.is_none() {
+            return ShutdownDecision::Proceed;
         }
-        let (last, check) = (
-            known.map(|it| &it.obstacle),
-            Check::new(view, sessions, sick, self, id),
-        );
-        let Some(obstacle) = check.first_obstacle(id, last, limit) else {
-            if let Some(harm) = check.circle.take() {
+
+        let previous_blocker = previous.map(|delay| &delay.blocker);
+        let forecast = ShutdownForecast::new(view, sessions, diagnoses, self, id);
+        let blocker = match forecast.impact_on_cluster(id, previous_blocker, limit_ms) {
+            ShutdownImpact::Blocked(blocker) => blocker,
+            ShutdownImpact::NoAvoidableHarm => return ShutdownDecision::Proceed,
+            ShutdownImpact::Deadlocked { harm } => {
                 tracing::warn!(
                     "Released broker {id}, which waits in a circle with other brokers, although \
                      {harm}"
                 );
+                return ShutdownDecision::Proceed;
             }
-            return false;
         };
-        let since = known.map_or(now, |it| it.since);
-        if now.since(since) >= limit {
+
+        let since = previous.map_or(now, |delay| delay.since);
+        if now.since(since) >= limit_ms {
             tracing::warn!(
-                "Released broker {id} after holding it for {}, although {}; {KEY} is {limit}",
+                "Released broker {id} after holding it for {}, although {}; {SHUTDOWN_GUARD} is \
+                 {limit_ms}",
                 duration(now.since(since)),
-                obstacle.harm
+                blocker.harm
             );
-            return false;
+            return ShutdownDecision::Proceed;
         }
-        if last.is_none_or(|it| it.waits_for != obstacle.waits_for) {
-            tracing::info!("{}", obstacle.sentence);
+
+        if previous_blocker.is_none_or(|old| old.awaited_brokers != blocker.awaited_brokers) {
+            tracing::info!("{}", blocker.message);
         }
-        let hold = Hold {
-            epoch: broker.epoch,
+        let delay = DelayedShutdown {
+            broker_epoch: broker.epoch,
             since,
-            obstacle,
+            blocker,
         };
-        self.holds.insert(id, hold);
-        true
+        self.delayed.insert(id, delay);
+        ShutdownDecision::Wait
     }
 }
 
-/// The state on which one decision is made.
-struct Check<'a> {
-    rules: Rules<'a>,
-    defaults: Defaults,
-    /// The brokers that are sick or not active, or for which there is no evidence that they run.
-    absent: BTreeSet<i32>,
-    sick: &'a [Diagnosis],
-    holds: &'a BTreeMap<NodeId, Hold>,
-    /// The harm to a partition that waiting cannot prevent, because brokers wait for each other.
-    circle: Cell<Option<String>>,
+/// Whether delaying a broker's shutdown can prevent harm to a partition.
+enum ShutdownImpact {
+    NoAvoidableHarm,
+    /// Waiting cannot prevent this harm, because delayed brokers wait for each other.
+    Deadlocked {
+        harm: String,
+    },
+    Blocked(BlockingPartition),
 }
 
-impl<'a> Check<'a> {
-    /// The heartbeat of `sender` is not recorded yet.
+/// What a broker's shutdown would do to one partition, and who can prevent that.
+struct AvoidableHarm {
+    outcome: Outcome,
+    /// The brokers whose replicas can rejoin the ISR, and so prevent the outcome.
+    awaited_brokers: Vec<i32>,
+}
+
+/// Predicts the effect of a broker's shutdown on its partitions, from the state at one heartbeat.
+struct ShutdownForecast<'a> {
+    rules: Rules<'a>,
+    min_isr_defaults: Defaults,
+    /// The brokers that we do not count on: those that are sick, are not active, or have no recent
+    /// heartbeat.
+    unavailable_brokers: BTreeSet<i32>,
+    diagnoses: &'a [Diagnosis],
+    delayed: &'a BTreeMap<NodeId, DelayedShutdown>,
+}
+
+impl<'a> ShutdownForecast<'a> {
+    /// Prepares a forecast during a heartbeat of `sender`. That broker counts as available, because
+    /// `sessions` does not reflect its heartbeat yet.
     fn new(
         view: &View<'a>,
         sessions: &Sessions,
-        sick: &'a [Diagnosis],
+        diagnoses: &'a [Diagnosis],
         guard: &'a ShutdownGuard,
         sender: NodeId,
     ) -> Self {
-        let others = view.image.brokers().values().filter(|it| it.id != sender);
         let rules = Rules::new(SafeguardPolicy::of(view));
-        let is_sick =
-            |id: NodeId| rules.sick.contains(id.0) || sick.iter().any(|it| it.broker == id);
-        let absent =
-            others.filter(|it| is_sick(it.id) || !it.is_active() || !sessions.is_present(view, it));
+        let is_sick = |id: NodeId| {
+            rules.sick.contains(id.0) || diagnoses.iter().any(|diagnosis| diagnosis.broker == id)
+        };
+        let unavailable_brokers = view
+            .image
+            .brokers()
+            .values()
+            .filter(|broker| broker.id != sender)
+            .filter(|broker| {
+                is_sick(broker.id) || !broker.is_active() || !sessions.is_present(view, broker)
+            })
+            .map(|broker| broker.id.0)
+            .collect();
+
         Self {
             rules,
-            sick,
-            defaults: Defaults::new(view.image, view.settings.min_isr()),
-            absent: absent.map(|it| it.id.0).collect(),
-            holds: &guard.holds,
-            circle: Cell::new(None),
+            min_isr_defaults: Defaults::new(view.image, view.settings.min_isr()),
+            unavailable_brokers,
+            diagnoses,
+            delayed: &guard.delayed,
         }
     }
 
-    fn find(&self, obstacle: &Obstacle) -> Option<FoundPartition<'a>> {
-        self.rules.image.find(obstacle.partition)
+    /// Searches for a partition that blocks the shutdown of broker `id`, beginning with the one
+    /// that blocked it at the `previous` heartbeat. `limit_ms` is only used in the message.
+    fn impact_on_cluster(
+        &self,
+        id: NodeId,
+        previous: Option<&BlockingPartition>,
+        limit_ms: u64,
+    ) -> ShutdownImpact {
+        let image = self.rules.image;
+        let mut impact = ShutdownImpact::NoAvoidableHarm;
+
+        if let Some(previous) = previous
+            && let Some(found) = image.find(previous.key)
+        {
+            impact = self.impact_on_partition(id, previous.position, found, limit_ms);
+            if matches!(impact, ShutdownImpact::Blocked(_)) {
+                return impact;
+            }
+        }
+
+        let from = previous
+            .map(|previous| previous.position)
+            .unwrap_or_default();
+        for (position, found) in image.partitions_with_isr_member_around(id, from) {
+            match self.impact_on_partition(id, position, found, limit_ms) {
+                ShutdownImpact::NoAvoidableHarm => {}
+                deadlock @ ShutdownImpact::Deadlocked { .. } => impact = deadlock,
+                blocked @ ShutdownImpact::Blocked(_) => return blocked,
+            }
+        }
+        impact
     }
 
-    fn first_obstacle(&self, id: NodeId, last: Option<&Obstacle>, limit: u64) -> Option<Obstacle> {
-        let obstacle = |(position, found): (ScanPosition, FoundPartition<'_>)| {
-            let (outcome, mut waits_for) = self.harm(id.0, found)?;
-            let FoundPartition { topic, index, .. } = found;
-            let harm = format!("{}-{index} {}", topic.name(), outcome.words());
-            waits_for.retain(|other| self.can_join(*other, outcome, &mut BTreeSet::from([id.0])));
-            if waits_for.is_empty() {
-                self.circle.set(Some(harm));
-                return None;
-            }
-            Some(Obstacle {
-                partition: found.key(),
-                position,
-                sentence: format!(
-                    "The shutdown of broker {id} waits up to {} for broker{} {}: {harm}.",
-                    duration(limit),
-                    if waits_for.len() == 1 { "" } else { "s" },
-                    list(&waits_for),
-                ),
-                harm,
-                waits_for,
-            })
+    fn impact_on_partition(
+        &self,
+        id: NodeId,
+        position: ScanPosition,
+        found: FoundPartition<'_>,
+        limit_ms: u64,
+    ) -> ShutdownImpact {
+        let Some(AvoidableHarm {
+            outcome,
+            mut awaited_brokers,
+        }) = self.avoidable_harm(id.0, found)
+        else {
+            return ShutdownImpact::NoAvoidableHarm;
         };
-        let same = last.and_then(|it| obstacle((it.position, self.find(it)?)));
-        same.or_else(|| {
-            let from = last.map(|it| it.position).unwrap_or_default();
-            let mut own = self.rules.image.partitions_with_isr_member_around(id, from);
-            own.find_map(obstacle)
+        let harm = format!("{}-{} {}", found.topic.name(), found.index, outcome.words());
+
+        awaited_brokers
+            .retain(|other| self.can_rejoin_isr(*other, outcome, &mut BTreeSet::from([id.0])));
+        if awaited_brokers.is_empty() {
+            return ShutdownImpact::Deadlocked { harm };
+        }
+
+        ShutdownImpact::Blocked(BlockingPartition {
+            key: found.key(),
+            position,
+            message: format!(
+                "The shutdown of broker {id} waits up to {} for broker{} {}: {harm}.",
+                duration(limit_ms),
+                if awaited_brokers.len() == 1 { "" } else { "s" },
+                list(&awaited_brokers),
+            ),
+            harm,
+            awaited_brokers,
         })
     }
 
-    /// The avoidable harm of a broker's stop, and the replicas that can return and prevent it.
-    /// Only a partition with the broker in its ISR counts: a held broker may never join others.
-    fn harm(&self, id: i32, found: FoundPartition<'_>) -> Option<(Outcome, Vec<i32>)> {
-        let (
-            image,
-            FoundPartition {
-                topic,
-                state: partition,
-                ..
-            },
-        ) = (self.rules.image, found);
-        let (isr, size) = (partition.isr(), partition.replicas().len());
-        let in_sync = isr.iter().filter(|it| !self.absent.contains(it));
-        if !isr.contains(&id) || in_sync.clone().count() >= size {
+    /// The harm that stopping broker `id` now would do to the partition, if the return of other
+    /// replicas to the ISR can prevent it.
+    fn avoidable_harm(&self, id: i32, found: FoundPartition<'_>) -> Option<AvoidableHarm> {
+        let image = self.rules.image;
+        let partition = found.state;
+        let replica_count = partition.replicas().len();
+
+        // Only partitions with the broker in their ISR count: a delayed broker may never join other
+        // ISRs. And if all replicas are in sync and available, there is nobody to wait for.
+        let available = partition
+            .isr()
+            .iter()
+            .filter(|member| !self.unavailable_brokers.contains(member));
+        if !partition.isr().contains(&id) || available.clone().count() >= replica_count {
             return None;
         }
-        // Saves the forecast for most partitions.
-        let (config, left) = (topic.config(), in_sync.filter(|it| **it != id));
-        let (min_isr, count) = (self.defaults.with_config(config), left.clone().count());
-        let has_enough = |leader: &i32| {
-            count >= min_isr.needed_with(*leader, size)
-                && self.rules.image.has_online_replica(partition, *leader)
+
+        // Most partitions keep enough ISR members under any successor, and need no full forecast.
+        let config = found.topic.config();
+        let min_isr = self.min_isr_defaults.with_config(config);
+        let mut remaining = available.filter(|member| **member != id);
+        let remaining_count = remaining.clone().count();
+        let could_take_writes = |leader: &i32| {
+            remaining_count >= min_isr.needed_with(*leader, replica_count)
+                && image.has_online_replica(partition, *leader)
         };
-        if count > 0 && !partition.reassigning() && left.clone().all(has_enough) {
+        if remaining_count > 0 && !partition.reassigning() && remaining.all(could_take_writes) {
             return None;
         }
+
         let stop = Stop {
             rules: self.rules,
             stops: &|other| other == id,
-            is_silent: &|other| self.absent.contains(&other),
+            is_silent: &|other| self.unavailable_brokers.contains(&other),
             is_starting: &|_| false,
-            sick: self.sick,
+            sick: self.diagnoses,
             min_isr,
             allows_unclean: allows_unclean(image)(config),
         };
         let effect = stop.effect(found)?;
+
+        // A running broker whose replica is in a failed directory will not bring that replica back.
         let can_return = |other: &i32| {
-            let has_directory = self.rules.image.has_online_replica(partition, *other);
-            self.absent.contains(other) || has_directory
+            self.unavailable_brokers.contains(other) || image.has_online_replica(partition, *other)
         };
-        let missing = Vec::from_iter(effect.missing?.into_iter().filter(can_return));
-        Some((effect.outcome?, missing)).filter(|it| !it.1.is_empty())
+        let awaited_brokers = Vec::from_iter(effect.missing?.into_iter().filter(can_return));
+        if awaited_brokers.is_empty() {
+            return None;
+        }
+        Some(AvoidableHarm {
+            outcome: effect.outcome?,
+            awaited_brokers,
+        })
     }
 
-    /// Whether a broker can get back in sync while those in `waiting` wait to prevent `worst`. A
-    /// held broker stops fetching outside of the ISR, so it can only after its own wait has ended.
-    /// A circle ends at the broker whose stop does the least harm.
-    fn can_join(&self, id: i32, worst: Outcome, waiting: &mut BTreeSet<i32>) -> bool {
-        if !waiting.insert(id) {
+    /// Whether broker `id` can rejoin an ISR while the brokers in `waiting` delay their shutdowns
+    /// to prevent `outcome`. This follows the chain of delayed brokers, and adds each to `waiting`.
+    fn can_rejoin_isr(&self, id: i32, outcome: Outcome, waiting: &mut BTreeSet<i32>) -> bool {
+        let is_new = waiting.insert(id);
+        if !is_new {
             return false;
         }
-        let hold = self.holds.get(&NodeId(id));
-        let hold = hold.filter(|_| !self.absent.contains(&id));
-        let harm = hold.and_then(|it| self.harm(id, self.find(&it.obstacle)?));
-        harm.is_none_or(|(outcome, others)| {
-            let mut others = others.into_iter();
-            outcome > worst || others.any(|it| self.can_join(it, worst, waiting))
-        })
+        if self.unavailable_brokers.contains(&id) {
+            return true;
+        }
+
+        // A delayed broker stops fetching the partitions in whose ISRs it is not. So it can rejoin
+        // only after its own delay has ended.
+        let own_harm = self
+            .delayed
+            .get(&NodeId(id))
+            .and_then(|delay| self.rules.image.find(delay.blocker.key))
+            .and_then(|found| self.avoidable_harm(id, found));
+        let Some(own_harm) = own_harm else {
+            return true;
+        };
+
+        // If brokers wait in a circle, the one whose shutdown does the least harm is released.
+        own_harm.outcome > outcome
+            || own_harm
+                .awaited_brokers
+                .into_iter()
+                .any(|other| self.can_rejoin_isr(other, outcome, waiting))
     }
 }

@@ -1,84 +1,103 @@
-//! With `wait-for-sync` (KIP-1358), leadership returns to a broker when it has caught up: not while
-//! it still copies other partitions, and not minutes later.
+//! Implements `leader.imbalance.election.algorithm=wait-for-sync` (KIP-1358). A broker gets its
+//! leaders back when it has caught up: not while it still copies partitions, and not minutes later.
 
 use std::collections::BTreeMap;
 
 use crate::controller::View;
-use crate::image::FoundPartition;
+use crate::image::Image;
 use crate::types::{Instant, NodeId};
 
-/// The time between two checks while a broker catches up.
-const PERIOD_MS: u64 = 1_000;
+/// The interval between two checks of the ISRs while any broker is catching up.
+const CHECK_INTERVAL_MS: u64 = 1_000;
 
+/// Tracks the brokers that get no leaders back yet, because their replicas are catching up.
 #[derive(Debug, Default)]
-pub(in crate::controller) struct Readiness {
-    /// The brokers that catch up, and since when.
-    waiting: BTreeMap<i32, Instant>,
-    checked: Instant,
+pub(in crate::controller) struct CatchUpTracker {
+    catching_up_since: BTreeMap<i32, Instant>,
+    checked_at: Instant,
 }
 
-impl Readiness {
-    /// A broker is unfenced.
-    pub(in crate::controller) fn watch(&mut self, view: &View<'_>, id: NodeId) {
+impl CatchUpTracker {
+    /// Counts a newly unfenced broker as catching up, until a check finds otherwise.
+    pub(in crate::controller) fn on_unfenced(&mut self, view: &View<'_>, id: NodeId) {
         if view.settings.wait_for_sync.is_some() {
-            self.waiting.insert(id.0, view.now.instant);
+            self.catching_up_since.insert(id.0, view.now.instant);
         }
     }
 
+    /// When [`Self::refresh`] must run next.
     pub(in crate::controller) fn due(&self) -> Instant {
-        match self.waiting.is_empty() {
-            true => Instant::NEVER,
-            false => self.checked.plus_ms(PERIOD_MS),
+        if self.catching_up_since.is_empty() {
+            Instant::NEVER
+        } else {
+            self.checked_at.plus_ms(CHECK_INTERVAL_MS)
         }
     }
 
-    /// Whether the broker gets no leadership back yet.
-    pub(super) fn must_wait(&self, view: &View<'_>, id: i32) -> bool {
-        self.waiting
+    /// Whether broker `id` lagged at the last check, and its wait has not timed out.
+    pub(super) fn is_catching_up(&self, view: &View<'_>, id: i32) -> bool {
+        self.catching_up_since
             .get(&id)
-            .is_some_and(|since| !is_overdue(view, *since, view.now.instant))
+            .is_some_and(|since| !has_timed_out(view, *since, view.now.instant))
     }
 
-    /// Returns whether a broker has become ready, or has waited for too long.
-    pub(in crate::controller) fn check(&mut self, view: &View<'_>) -> bool {
-        let Some((percent, _)) = view.settings.wait_for_sync else {
+    /// Recomputes from the ISRs which brokers are catching up. Returns whether an active broker has
+    /// caught up or timed out since the last check, and so may get its leaders back.
+    pub(in crate::controller) fn refresh(&mut self, view: &View<'_>) -> bool {
+        let Some((tolerated_percent, _)) = view.settings.wait_for_sync else {
             return false;
         };
-        let (image, now) = (view.image, view.now.instant);
-        // Of each broker: the replicas that could be in sync, and are not.
-        let mut lagging = BTreeMap::<i32, u64>::new();
-        for FoundPartition { state: it, .. } in image
-            .partitions_not_whole()
-            .filter(|found| found.state.leader() >= 0)
-        {
-            let lags = |id: &&i32| {
-                !it.isr().contains(id) && !it.adding().contains(id) && image.may_lead(it, **id)
-            };
-            it.replicas()
-                .iter()
-                .filter(lags)
-                .for_each(|id| *lagging.entry(*id).or_default() += 1);
+        let now = view.now.instant;
+
+        let lagging = lagging_brokers(view.image, tolerated_percent);
+        let previous = std::mem::take(&mut self.catching_up_since);
+        for id in lagging {
+            let since = previous.get(&id).copied().unwrap_or(now);
+            self.catching_up_since.insert(id, since);
         }
-        if percent > 0 && !lagging.is_empty() {
-            let mut all = BTreeMap::from_iter(lagging.keys().map(|id| (*id, 0)));
-            for id in view.image.partitions().flat_map(|it| it.state.replicas()) {
-                all.entry(*id).and_modify(|count| *count += 1);
-            }
-            lagging.retain(|id, count| *count * 100 > all[id] * percent);
-        }
-        let before = std::mem::take(&mut self.waiting);
-        self.waiting.extend(
-            lagging
-                .keys()
-                .map(|id| (*id, before.get(id).copied().unwrap_or(now))),
-        );
-        let last = std::mem::replace(&mut self.checked, now);
-        before.into_iter().any(|(id, since)| {
-            image.is_active(id) && !is_overdue(view, since, last) && !self.must_wait(view, id)
+
+        let previous_check = std::mem::replace(&mut self.checked_at, now);
+        previous.into_iter().any(|(id, since)| {
+            view.image.is_active(id)
+                && !has_timed_out(view, since, previous_check)
+                && !self.is_catching_up(view, id)
         })
     }
 }
 
-fn is_overdue(view: &View<'_>, since: Instant, now: Instant) -> bool {
-    matches!(view.settings.wait_for_sync, Some((_, ms @ 1..)) if now.since(since) >= ms)
+/// The brokers on which more than `tolerated_percent` of the replicas could be in the ISR, but are
+/// not. Replicas that a reassignment is adding do not count as lagging.
+fn lagging_brokers(image: &Image, tolerated_percent: u64) -> impl Iterator<Item = i32> {
+    let mut lagging_counts = BTreeMap::<i32, u64>::new();
+    for found in image
+        .partitions_not_whole()
+        .filter(|found| found.state.leader() >= 0)
+    {
+        let partition = found.state;
+        for id in partition.replicas() {
+            if !partition.isr().contains(id)
+                && !partition.adding().contains(id)
+                && image.may_lead(partition, *id)
+            {
+                *lagging_counts.entry(*id).or_default() += 1;
+            }
+        }
+    }
+
+    if tolerated_percent > 0 && !lagging_counts.is_empty() {
+        let mut replica_counts = BTreeMap::from_iter(lagging_counts.keys().map(|id| (*id, 0)));
+        for id in image.partitions().flat_map(|found| found.state.replicas()) {
+            replica_counts.entry(*id).and_modify(|count| *count += 1);
+        }
+        lagging_counts
+            .retain(|id, lagging| *lagging * 100 > replica_counts[id] * tolerated_percent);
+    }
+    lagging_counts.into_keys()
+}
+
+/// Whether a wait that began at `since` has exceeded its timeout by `now`. A timeout of 0 is none.
+fn has_timed_out(view: &View<'_>, since: Instant, now: Instant) -> bool {
+    view.settings
+        .wait_for_sync
+        .is_some_and(|(_, timeout_ms)| timeout_ms > 0 && now.since(since) >= timeout_ms)
 }

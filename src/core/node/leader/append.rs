@@ -225,7 +225,7 @@ impl Node {
         let (mut waiting, mut unfinished) = (Vec::new(), Vec::new());
         if let Leading::Active { soft, .. } = &mut self.leading {
             unfinished.extend(soft.works.drain());
-            self.ports = std::mem::take(soft.safeguards.ports());
+            self.ports = std::mem::take(soft.safeguards.port_prober());
         }
         if let Some(writer) = self.leading.take_writer() {
             waiting = writer.abandon(&mut self.metadata);

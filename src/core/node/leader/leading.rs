@@ -55,7 +55,8 @@ impl Leading {
     /// A fetch shows that a broker runs, also before its next heartbeat.
     pub(in crate::node) fn note_fetch(&mut self, request: &Request, now: Now) {
         if let (Request::Fetch(fetch), Self::Active { soft, .. }) = (request, self) {
-            soft.safeguards.fetched(fetch.replica.id, now.instant);
+            soft.safeguards
+                .on_metadata_fetch(fetch.replica.id, now.instant);
         }
     }
 

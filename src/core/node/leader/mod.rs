@@ -329,7 +329,9 @@ impl Node {
     ) {
         if !self.leading.is_active() {
             if let CrashSignal::Probed(probe, state) = sign {
-                self.with_ports(now, |ports, view| ports.probed(view, probe, state));
+                self.with_ports(now, |ports, view| {
+                    ports.on_baseline_result(view, probe, state)
+                });
             }
             return;
         }
@@ -346,12 +348,14 @@ impl Node {
 
     pub(super) fn log_ends_received(&mut self, now: Now, answer: &LogAnswer) {
         if self.leading.is_active() {
-            self.with_soft(now, |view, soft| soft.safeguards.answer(view, answer));
+            self.with_soft(now, |view, soft| soft.safeguards.on_answer(view, answer));
         }
     }
 
     fn probe(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        self.with_soft(now, |_, soft| send_probes(soft.safeguards.ports(), effects));
+        self.with_soft(now, |_, soft| {
+            send_probes(soft.safeguards.port_prober(), effects)
+        });
     }
 
     /// Old metadata would name addresses that no longer belong to a broker.
@@ -362,7 +366,7 @@ impl Node {
 
     pub(super) fn watch_ports(&mut self, now: Now, effects: &mut Vec<Effect>) {
         if self.ports.has_standby_work(now.instant) && self.stands_by() {
-            self.with_ports(now, PortProber::stand_by);
+            self.with_ports(now, PortProber::run_as_standby);
             send_probes(&mut self.ports, effects);
         }
     }

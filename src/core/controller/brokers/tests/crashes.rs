@@ -20,7 +20,7 @@ impl World {
     /// Lets time pass, and answers each probe. The listener `PROXY` always accepts.
     fn probes(&mut self, ms: u64, mut port: impl FnMut(i32) -> PortState) {
         for _ in 0..ms {
-            while let Some(mut probe) = self.soft.safeguards.ports().probes.pop() {
+            while let Some(mut probe) = self.soft.safeguards.port_prober().outgoing_probes.pop() {
                 let state = if probe.listener == "PROXY" {
                     Accepts
                 } else {
@@ -194,7 +194,7 @@ fn new_controller_fences_only_a_broker_without_any_sign_of_life() {
         (6, &[2, 3], false),
     ] {
         let mut world = five(&[2, 3]);
-        let ports = std::mem::take(world.soft.safeguards.ports());
+        let ports = std::mem::take(world.soft.safeguards.port_prober());
         world.reset_soft();
         let seen = Vec::from_iter(fetching.iter().copied().map(NodeId));
         world.rule(|view, soft| soft.safeguards.take_over(ports, &seen, view.now.instant));

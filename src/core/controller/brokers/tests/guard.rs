@@ -1,7 +1,7 @@
 //! The shutdown guard. `protocol-tests/sim/laws/shutdowns_guarded.rs` checks it under faults.
 
 use super::*;
-use crate::controller::safeguards::ShutdownGuard;
+use crate::controller::safeguards::{ShutdownDecision, ShutdownGuard};
 use crate::keys::{BROKER, SHUTDOWN_GUARD as KEY};
 use crate::types::NoteKind;
 
@@ -113,7 +113,8 @@ fn sick_broker_goes_and_is_no_reserve_for_others() {
     let mut waits = |id, sick| {
         world.rule(|view, soft| {
             let broker = view.image.broker(NodeId(id)).unwrap();
-            ShutdownGuard::default().must_wait(view, &soft.brokers, sick, broker)
+            ShutdownGuard::default().decide_shutdown(view, &soft.brokers, sick, broker)
+                == ShutdownDecision::Wait
         })
     };
     assert!(waits(2, &[]) && !waits(2, &sick));

@@ -1,18 +1,22 @@
-//! Fences a crashed broker at once. Silence is never evidence, and one sign alone is none either:
+//! Fences a crashed broker at once, instead of waiting for its session to expire.
 //!
-//! 1. The broker has closed its heartbeat and fetch connections, or it has sent nothing to a new
-//!    active controller. The controller has not stalled.
-//! 2. A listener refuses a connection, and has accepted one earlier in this broker epoch. Without
-//!    closed connections, all such listeners must refuse.
-//! 3. In each of the broker's in-sync sets, no member has missed a heartbeat, and the listener of
-//!    one member, the witness, accepts now. Otherwise a host that has died unseen would stay in
-//!    sync longer than the suspect. One witness is always needed, and then the suspect must still
-//!    refuse.
-//! 4. At most a third of the brokers, rounded up, is down by this rule.
+//! Silence is never evidence of a crash, and neither is one signal alone. The controller opens an
+//! *investigation* of a *suspect*, and fences it only if all of these conditions hold:
+//!
+//! 1. The suspect has closed its heartbeat and fetch connections, or it has sent nothing to a new
+//!    active controller. The controller itself has not stalled.
+//! 2. A listener of the suspect refuses a connection, and has accepted one earlier in this broker
+//!    epoch. Without closed connections, all such listeners must refuse.
+//! 3. In each of the suspect's ISRs, no member has missed a heartbeat, and the listener of one
+//!    member, the *witness*, accepts a connection now. Otherwise a host that has died unnoticed
+//!    would stay in the ISR longer than the suspect. At least one witness is always needed, and
+//!    afterwards the suspect must still refuse.
+//! 4. Crash detection keeps at most a third of the brokers fenced, rounded up.
 //! 5. The fencing causes no unclean election.
-//! 6. The broker is not exempt because a later unclean election could cost messages (`exempt.rs`).
+//! 6. The suspect is not exempt because a later unclean election could cost messages (`exempt.rs`).
 //!
-//! In any other case the session runs out. A heartbeat ends a case, and undoes a wrong fencing.
+//! In any other case the session expires, as in Kafka. A heartbeat ends an investigation, and
+//! undoes a wrong fencing.
 
 pub(super) mod exempt;
 pub(super) mod ports;
@@ -20,423 +24,542 @@ pub(super) mod ports;
 use std::collections::{BTreeMap, BTreeSet};
 
 use self::exempt::exempting_partitions;
-use self::ports::{PortProbe, PortProber};
+use self::ports::{PortProbe, PortProber, ProbeRound};
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::partitions::leaders::ElectionConfigs;
 use crate::controller::safeguards::SafeguardPolicy;
-use crate::image::{Broker, FoundPartition, ScanPosition};
+use crate::image::{Broker, ScanPosition};
 use crate::types::{BrokerEpoch, Instant, NodeId, PortState};
 
-/// The pauses before a case starts again. The heartbeat or first fetch of a witness can be late.
-const RETRIES_MS: [u64; 9] = [2, 8, 30, 120, 120, 120, 250, 500, 1_000];
-/// So many of them are for a dying process, which can close its port after its connections.
-const PORT_RETRIES: usize = 4;
-/// So many times, other witnesses are chosen; some may have crashed, too.
-const WITNESS_ROUNDS: usize = 3;
-/// Brokers get this time to find a new active controller, before it probes.
-const ARRIVAL_MS: u64 = 200;
-/// A heartbeat is missed if it is late by this time.
-const LATE_MS: u64 = 500;
+/// The backoffs before an inconclusive investigation starts again. It is retried because the
+/// heartbeat or the first fetch of a witness can be late.
+const RETRY_BACKOFFS_MS: [u64; 9] = [2, 8, 30, 120, 120, 120, 250, 500, 1_000];
+/// How often an investigation is retried while the suspect's port does not refuse. A dying process
+/// can close its port later than its connections.
+const OPEN_PORT_RETRIES: usize = 4;
+/// How many sets of witnesses an investigation tries, since some witnesses may have crashed too.
+const WITNESS_ATTEMPTS_MAX: usize = 3;
+/// The time that brokers get to contact a new active controller, before it investigates them.
+const CONTACT_GRACE_MS: u64 = 200;
+/// A heartbeat counts as missed if it is overdue by this time.
+const HEARTBEAT_TOLERANCE_MS: u64 = 500;
 
-/// An observation of the shell.
+/// An observation from the network layer that can be evidence for or against a broker's crash.
 #[derive(Clone, Debug)]
 pub enum CrashSignal {
-    /// The other side has closed the last heartbeat and the last fetch connection of a broker.
+    /// This broker has closed its last heartbeat connection and its last fetch connection.
     Disconnected(NodeId),
+    /// A probe of a broker's listener has ended with this result.
     Probed(PortProbe, PortState),
 }
 
+/// What an investigation of a suspected crash is waiting for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
-    Paused(Instant),
-    Suspect,
-    /// With the number of this round.
-    Witnesses(usize),
-    Confirmation,
+enum InvestigationStage {
+    /// The investigation was inconclusive, and starts again at this time.
+    BackingOff { until: Instant },
+    /// The suspect's listeners are being probed for a first refusal.
+    ProbingSuspect,
+    /// The witnesses are being probed. `attempt` counts the sets of witnesses, from 1.
+    ProbingWitnesses { attempt: usize },
+    /// The witnesses have accepted, and the suspect is being probed once more.
+    Confirming,
 }
 
+/// The evidence collected so far on whether one broker has crashed.
 #[derive(Debug)]
-struct Case {
-    epoch: BrokerEpoch,
-    stage: Stage,
+struct CrashInvestigation {
+    suspect_epoch: BrokerEpoch,
+    stage: InvestigationStage,
+    /// The number of the current round of probes. Results from other rounds are ignored.
     round: u64,
-    /// The probes of this round without a result.
-    open: usize,
+    /// How many probes of the current round have no result yet.
+    pending_probes: usize,
     retries: usize,
-    /// The name of the listener that has refused.
-    listener: String,
-    /// Whether the listener of each witness has accepted since then.
-    witnesses: BTreeMap<NodeId, bool>,
+    /// The name of the suspect's listener that has refused a connection; empty until one has.
+    refusing_listener: String,
+    /// For each probed witness, whether it has accepted a connection after the suspect's refusal.
+    witness_results: BTreeMap<NodeId, bool>,
 }
 
-impl Case {
-    fn has_refused(&self) -> bool {
-        !self.listener.is_empty()
+impl CrashInvestigation {
+    fn has_suspect_refused(&self) -> bool {
+        !self.refusing_listener.is_empty()
     }
 
     fn has_failed_witness(&self) -> bool {
-        self.witnesses.values().any(|has_accepted| !has_accepted)
+        self.witness_results
+            .values()
+            .any(|has_accepted| !has_accepted)
+    }
+
+    /// When the investigation starts again, if it is backing off.
+    const fn retry_at(&self) -> Option<Instant> {
+        match self.stage {
+            InvestigationStage::BackingOff { until } => Some(until),
+            _ => None,
+        }
     }
 }
 
-/// Why a broker keeps its session.
+/// Why a broker that seems to have crashed is not fenced before its session expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Objection {
-    Stall,
+enum FencingObjection {
+    ControllerStalled,
     NoWitness,
-    TooMany,
+    TooManyCrashes,
     UncleanElection,
     Exempt,
 }
 
-impl Objection {
-    const fn words(self) -> &'static str {
+impl FencingObjection {
+    const fn message(self) -> &'static str {
         match self {
-            Self::Stall => "this controller has stalled",
+            Self::ControllerStalled => "this controller has stalled",
             Self::NoWitness => "a broker with the same partitions shows no sign of life",
-            Self::TooMany => "too many brokers seem to have crashed",
+            Self::TooManyCrashes => "too many brokers seem to have crashed",
             Self::UncleanElection => "a partition would get an unclean election",
             Self::Exempt => "it has a replica of a topic that allows unclean elections",
         }
     }
 }
 
-/// The cases of the active controller against brokers.
+/// Runs the active controller's investigations of brokers that may have crashed.
 #[derive(Debug, Default)]
-pub(super) struct Crashes {
-    pub ports: PortProber,
-    cases: BTreeMap<NodeId, Case>,
-    /// The brokers that have sent this controller nothing since it took over.
-    unseen: BTreeSet<NodeId>,
-    /// When those brokers get a case.
-    roll_call: Option<Instant>,
-    /// Closed connections mean nothing before this time: brokers give up on a stalled controller.
-    doubt_until: Instant,
-    /// The brokers that this rule has fenced, until they work or their session would have ended.
-    down: BTreeMap<NodeId, Instant>,
+pub(super) struct CrashDetector {
+    pub prober: PortProber,
+    investigations: BTreeMap<NodeId, CrashInvestigation>,
+    /// The brokers that have sent neither a heartbeat nor a fetch since this controller took over.
+    unseen_brokers: BTreeSet<NodeId>,
+    /// When the brokers that have not contacted this new controller by then become suspects.
+    investigate_unseen_at: Option<Instant>,
+    /// Until this time, closed connections are no evidence of a crash: this controller has stalled,
+    /// and brokers close their connections to a stalled controller.
+    distrust_disconnects_until: Instant,
+    /// When crash detection fenced each broker. An entry lasts until the broker is unfenced, or
+    /// until its session would have expired.
+    fenced_at: BTreeMap<NodeId, Instant>,
 }
 
-impl Crashes {
-    /// Continues with what this node knew as a standby controller.
-    pub(super) fn take_over(&mut self, ports: PortProber, now: Instant) {
-        self.unseen = ports.broker_ids().collect();
-        self.roll_call = (!self.unseen.is_empty()).then(|| now.plus_ms(ARRIVAL_MS));
-        self.ports = ports;
+impl CrashDetector {
+    /// Takes over the `prober` that this node used as a standby controller, and schedules the
+    /// investigation of the brokers that will not contact the new active controller.
+    pub(super) fn take_over(&mut self, prober: PortProber, now: Instant) {
+        self.unseen_brokers = prober.broker_ids().collect();
+        self.investigate_unseen_at =
+            (!self.unseen_brokers.is_empty()).then(|| now.plus_ms(CONTACT_GRACE_MS));
+        self.prober = prober;
     }
 
-    pub(super) fn fenced(&self) -> impl Iterator<Item = NodeId> {
-        self.down.keys().copied()
+    /// The brokers that crash detection has fenced recently, and that have not returned.
+    pub(super) fn fenced_brokers(&self) -> impl Iterator<Item = NodeId> {
+        self.fenced_at.keys().copied()
     }
 
-    /// A node has fetched the metadata log.
-    pub(super) fn fetched(&mut self, id: NodeId) {
-        if self.unseen.remove(&id) {
-            self.cases.remove(&id);
+    /// Clears node `id` if it was a suspect only because it had not contacted this controller yet.
+    pub(super) fn on_metadata_fetch(&mut self, id: NodeId) {
+        let was_unseen = self.unseen_brokers.remove(&id);
+        if was_unseen {
+            self.investigations.remove(&id);
         }
     }
 
-    /// A heartbeat has arrived, after which the broker is fenced or not.
+    /// Clears `broker` of any suspicion, because it has sent a heartbeat. `is_fenced` is its state
+    /// after that heartbeat.
     pub(super) fn on_heartbeat(&mut self, view: &View<'_>, broker: &Broker, is_fenced: bool) {
-        self.unseen.remove(&broker.id);
-        self.cases.remove(&broker.id);
+        self.unseen_brokers.remove(&broker.id);
+        self.investigations.remove(&broker.id);
         if !is_fenced {
-            self.down.remove(&broker.id);
-            self.ports.watch(view, broker);
+            self.fenced_at.remove(&broker.id);
+            self.prober.schedule_baseline_probes(view, broker);
         }
     }
 
+    /// When [`Self::run_timers`] must run next.
     pub(in crate::controller) fn due(&self) -> Instant {
-        let pauses = self.cases.values().filter_map(|it| match it.stage {
-            Stage::Paused(until) => Some(until),
-            _ => None,
-        });
-        pauses
-            .chain(self.roll_call)
-            .fold(self.ports.due(), Instant::min)
+        self.investigations
+            .values()
+            .filter_map(CrashInvestigation::retry_at)
+            .chain(self.investigate_unseen_at)
+            .fold(self.prober.due(), Instant::min)
     }
 
-    /// `due` is when the controller's periodic work should have run.
-    fn note_stall(&mut self, view: &View<'_>, due: Instant) {
-        let (now, interval_ms) = (view.now.instant, view.settings.heartbeat_interval_ms);
-        if now.since(due) > (interval_ms / 2).max(500) {
-            self.doubt_until = now.plus_ms(2 * interval_ms);
+    /// Distrusts closed connections for two heartbeat intervals if this controller has stalled,
+    /// that is, if its periodic work is long overdue since `periodic_due`.
+    fn detect_controller_stall(&mut self, view: &View<'_>, periodic_due: Instant) {
+        let now = view.now.instant;
+        let interval_ms = view.settings.heartbeat_interval_ms;
+        if now.since(periodic_due) > (interval_ms / 2).max(500) {
+            self.distrust_disconnects_until = now.plus_ms(2 * interval_ms);
         }
     }
 
-    /// Part of each round of periodic work, before any other timer is set anew.
-    pub(in crate::controller) fn run_timers(&mut self, view: &View<'_>, due: Instant) {
+    /// Queues the due probes, and starts the due investigations. The controller must call this
+    /// before it resets its other timers, so that `periodic_due` still reveals a stall.
+    pub(in crate::controller) fn run_timers(&mut self, view: &View<'_>, periodic_due: Instant) {
         let now = view.now.instant;
-        self.note_stall(view, due);
-        self.ports.run_timers(view);
-        if self.roll_call.take_if(|it| *it <= now).is_some() {
-            for id in self.unseen.clone() {
-                self.open_case(view, id, 0);
+        self.detect_controller_stall(view, periodic_due);
+        self.prober.run_timers(view);
+
+        if self.investigate_unseen_at.is_some_and(|at| at <= now) {
+            self.investigate_unseen_at = None;
+            for id in self.unseen_brokers.clone() {
+                self.open_investigation(view, id, 0);
             }
         }
-        let is_due =
-            |_: &NodeId, it: &mut Case| matches!(it.stage, Stage::Paused(until) if until <= now);
-        for (id, case) in Vec::from_iter(self.cases.extract_if(.., is_due)) {
-            self.open_case(view, id, case.retries + 1);
+
+        let to_retry = Vec::from_iter(self.investigations.extract_if(.., |_, investigation| {
+            investigation.retry_at().is_some_and(|at| at <= now)
+        }));
+        for (id, investigation) in to_retry {
+            self.open_investigation(view, id, investigation.retries + 1);
         }
     }
 
-    /// The broker to fence, if the sign completes the evidence.
-    pub(in crate::controller) fn judge<'a>(
+    /// Adds `signal` to the evidence. Returns the broker to fence, if its crash is now proven.
+    pub(in crate::controller) fn decide_fencing<'a>(
         &mut self,
         view: &View<'a>,
         sessions: &Sessions,
-        sign: CrashSignal,
-        due: Instant,
+        signal: CrashSignal,
+        periodic_due: Instant,
     ) -> Option<&'a Broker> {
-        self.note_stall(view, due);
-        match sign {
-            CrashSignal::Disconnected(id) => self.open_case(view, id, 0),
-            CrashSignal::Probed(probe, state) if probe.case.is_none() => {
-                self.ports.probed(view, probe, state)
+        self.detect_controller_stall(view, periodic_due);
+        match signal {
+            CrashSignal::Disconnected(id) => {
+                self.open_investigation(view, id, 0);
+                None
             }
-            CrashSignal::Probed(probe, state) => return self.probed(view, sessions, probe, state),
-        }
-        None
-    }
-
-    fn open_case(&mut self, view: &View<'_>, id: NodeId, retries: usize) {
-        let suspect = view
-            .image
-            .broker(id)
-            .filter(|it| !it.fenced && SafeguardPolicy::of(view).detects_crashes());
-        if let Some(suspect) = suspect.filter(|_| !self.cases.contains_key(&id)) {
-            let case = Case {
-                epoch: suspect.epoch,
-                stage: Stage::Suspect,
-                round: 0,
-                open: 0,
-                retries,
-                listener: String::new(),
-                witnesses: BTreeMap::new(),
-            };
-            self.start_round(id, case, self.ports.accepted(suspect).cloned().collect());
+            CrashSignal::Probed(probe, state) if probe.round.is_none() => {
+                self.prober.on_baseline_result(view, probe, state);
+                None
+            }
+            CrashSignal::Probed(probe, state) => self.decide_on_probe(view, sessions, probe, state),
         }
     }
 
-    /// Without a listener to probe, the case ends.
-    fn start_round(&mut self, suspect: NodeId, case: Case, probes: Vec<PortProbe>) {
-        self.ports.last_round += 1;
-        let (round, open) = (self.ports.last_round, probes.len());
-        self.cases.extend((open > 0).then_some((
-            suspect,
-            Case {
-                round,
-                open,
-                ..case
-            },
-        )));
-        let case = Some((suspect, round));
-        self.ports
-            .probes
-            .extend(probes.into_iter().map(|it| PortProbe { case, ..it }));
+    /// Starts to investigate broker `id`, unless it is fenced or under investigation already.
+    fn open_investigation(&mut self, view: &View<'_>, id: NodeId, retries: usize) {
+        let Some(suspect) = view.image.broker(id) else {
+            return;
+        };
+        if suspect.fenced
+            || !SafeguardPolicy::of(view).detects_crashes()
+            || self.investigations.contains_key(&id)
+        {
+            return;
+        }
+
+        let investigation = CrashInvestigation {
+            suspect_epoch: suspect.epoch,
+            stage: InvestigationStage::ProbingSuspect,
+            round: 0,
+            pending_probes: 0,
+            retries,
+            refusing_listener: String::new(),
+            witness_results: BTreeMap::new(),
+        };
+        let probes = self.prober.accepted_probes(suspect).cloned().collect();
+        self.start_probe_round(id, investigation, probes);
     }
 
-    fn pause(&mut self, view: &View<'_>, suspect: NodeId, case: Case) {
-        let stage = Stage::Paused(view.now.instant.plus_ms(RETRIES_MS[case.retries]));
-        self.cases.insert(
-            suspect,
-            Case {
-                stage,
-                round: 0,
-                ..case
-            },
-        );
+    /// Queues `probes`, and stores the investigation to await their results. Without any probe, the
+    /// investigation ends.
+    fn start_probe_round(
+        &mut self,
+        suspect: NodeId,
+        mut investigation: CrashInvestigation,
+        probes: Vec<PortProbe>,
+    ) {
+        self.prober.last_round += 1;
+        let number = self.prober.last_round;
+        if probes.is_empty() {
+            return;
+        }
+
+        investigation.round = number;
+        investigation.pending_probes = probes.len();
+        self.investigations.insert(suspect, investigation);
+
+        let round = Some(ProbeRound { suspect, number });
+        let probes = probes.into_iter().map(|probe| PortProbe { round, ..probe });
+        self.prober.outgoing_probes.extend(probes);
     }
 
-    /// A case that this function does not put back has ended.
-    fn probed<'a>(
+    /// Stores an inconclusive investigation, so that it starts again after a backoff.
+    fn retry_later(
+        &mut self,
+        view: &View<'_>,
+        suspect: NodeId,
+        mut investigation: CrashInvestigation,
+    ) {
+        let until = view
+            .now
+            .instant
+            .plus_ms(RETRY_BACKOFFS_MS[investigation.retries]);
+        investigation.stage = InvestigationStage::BackingOff { until };
+        investigation.round = 0;
+        self.investigations.insert(suspect, investigation);
+    }
+
+    /// Adds the result of a probe to its investigation. Returns the suspect if it must be fenced.
+    fn decide_on_probe<'a>(
         &mut self,
         view: &View<'a>,
         sessions: &Sessions,
         probe: PortProbe,
         state: PortState,
     ) -> Option<&'a Broker> {
-        let (id, round) = probe.case?;
-        self.cases.get(&id).filter(|it| it.round == round)?;
-        let mut case = self.cases.remove(&id)?;
-        let suspect = view
-            .image
-            .broker(id)
-            .filter(|it| it.epoch == case.epoch && !it.fenced)
-            .filter(|_| SafeguardPolicy::of(view).detects_crashes())?;
-        let (refuses, is_unseen) = (state == PortState::Refuses, self.unseen.contains(&id));
-        case.open -= 1;
-        if probe.broker != id {
-            case.witnesses
-                .insert(probe.broker, state == PortState::Accepts);
+        use InvestigationStage::{Confirming, ProbingSuspect, ProbingWitnesses};
+
+        let round = probe.round?;
+        let id = round.suspect;
+        if self.investigations.get(&id)?.round != round.number {
+            return None;
         }
-        match case.stage {
-            Stage::Suspect if is_unseen && !refuses => {}
-            Stage::Suspect if refuses && (case.open == 0 || !is_unseen) => {
-                case.listener = probe.listener;
-                return self.weigh(view, sessions, suspect, case);
+
+        // The investigation ends here, unless one of the branches below stores it again.
+        let mut investigation = self.investigations.remove(&id)?;
+        let suspect = view.image.broker(id)?;
+        if suspect.epoch != investigation.suspect_epoch
+            || suspect.fenced
+            || !SafeguardPolicy::of(view).detects_crashes()
+        {
+            return None;
+        }
+
+        investigation.pending_probes -= 1;
+        if probe.broker != id {
+            let has_accepted = state == PortState::Accepts;
+            investigation
+                .witness_results
+                .insert(probe.broker, has_accepted);
+        }
+
+        let refuses = state == PortState::Refuses;
+        let is_unseen = self.unseen_brokers.contains(&id);
+        let is_round_complete = investigation.pending_probes == 0;
+        match investigation.stage {
+            // An unseen broker has closed no connection, so all its listeners must refuse. After
+            // closed connections, the first refusal is enough.
+            ProbingSuspect if is_unseen && !refuses => {}
+            ProbingSuspect if refuses && (is_round_complete || !is_unseen) => {
+                investigation.refusing_listener = probe.listener;
+                return self.decide_next_stage(view, sessions, suspect, investigation);
             }
-            _ if case.open > 0 => drop(self.cases.insert(id, case)),
-            Stage::Suspect if case.retries < PORT_RETRIES => self.pause(view, id, case),
-            Stage::Witnesses(_) if !case.has_failed_witness() => {
-                self.probe_brokers(id, case, Stage::Confirmation, &[suspect]);
+            _ if !is_round_complete => {
+                self.investigations.insert(id, investigation);
             }
-            Stage::Witnesses(_) => return self.weigh(view, sessions, suspect, case),
-            Stage::Confirmation if refuses => return self.weigh(view, sessions, suspect, case),
+            ProbingSuspect if investigation.retries < OPEN_PORT_RETRIES => {
+                self.retry_later(view, id, investigation);
+            }
+            ProbingWitnesses { .. } if !investigation.has_failed_witness() => {
+                self.probe_brokers(id, investigation, Confirming, &[suspect]);
+            }
+            ProbingWitnesses { .. } => {
+                return self.decide_next_stage(view, sessions, suspect, investigation);
+            }
+            Confirming if refuses => {
+                return self.decide_next_stage(view, sessions, suspect, investigation);
+            }
             _ => {}
         }
         None
     }
 
-    /// Probes one listener of each broker. The listener with the name of the one that has
-    /// refused comes first: a proxy or firewall in front of those would refuse for all brokers.
-    fn probe_brokers(&mut self, suspect: NodeId, case: Case, stage: Stage, brokers: &[&Broker]) {
-        let best = |broker: &&Broker| {
-            self.ports
-                .accepted(broker)
-                .min_by_key(|it| it.listener != case.listener)
+    /// Moves the investigation to `stage`, and probes one listener of each of `brokers`.
+    fn probe_brokers(
+        &mut self,
+        suspect: NodeId,
+        mut investigation: CrashInvestigation,
+        stage: InvestigationStage,
+        brokers: &[&Broker],
+    ) {
+        // We prefer the listener with the name of the one that has refused. If a proxy or firewall
+        // in front of that listener is the cause, it refuses for the witnesses too.
+        let best_probe = |broker: &&Broker| {
+            self.prober
+                .accepted_probes(broker)
+                .min_by_key(|probe| probe.listener != investigation.refusing_listener)
         };
-        let probes = brokers.iter().filter_map(best).cloned().collect();
-        self.start_round(suspect, Case { stage, ..case }, probes);
+        let probes = brokers.iter().filter_map(best_probe).cloned().collect();
+
+        investigation.stage = stage;
+        self.start_probe_round(suspect, investigation, probes);
     }
 
-    /// Takes the next step of a case whose suspect has refused. Returns the suspect after the last.
-    fn weigh<'a>(
+    /// Continues an investigation whose suspect has refused a connection: probes witnesses, probes
+    /// the suspect again, backs off, or gives up. Returns the suspect once it must be fenced.
+    fn decide_next_stage<'a>(
         &mut self,
         view: &View<'a>,
         sessions: &Sessions,
         suspect: &'a Broker,
-        case: Case,
+        investigation: CrashInvestigation,
     ) -> Option<&'a Broker> {
-        let (id, now) = (suspect.id, view.now.instant);
-        self.down
-            .retain(|_, since| now.since(*since) <= view.settings.session_timeout_ms);
+        use InvestigationStage::{Confirming, ProbingWitnesses};
+
+        let id = suspect.id;
+        let now = view.now.instant;
+        self.fenced_at
+            .retain(|_, fenced_at| now.since(*fenced_at) <= view.settings.session_timeout_ms);
+
+        // This reads the configs of all topics, so it is only checked in the last stage.
         let is_exempt = || {
             exempting_partitions(view.image, view.settings)
                 .any(|found| found.state.replicas().contains(&id.0))
         };
-        let objection = match (
-            self.missing_witnesses(view, sessions, id, &case),
-            case.stage,
-        ) {
-            (Ok(_), Stage::Confirmation) if is_exempt() => Objection::Exempt,
-            (Ok(missing), Stage::Confirmation) if missing.is_empty() => {
+        let unprobed = self
+            .check_cluster_conditions(view)
+            .and_then(|()| self.unprobed_witnesses(view, sessions, id, &investigation));
+
+        let objection = match (unprobed, investigation.stage) {
+            (Err(objection), _) => objection,
+            (Ok(_), Confirming) if is_exempt() => FencingObjection::Exempt,
+            (Ok(unprobed), Confirming) if unprobed.is_empty() => {
                 tracing::info!(
                     "Fencing broker {id}: it has crashed; it is not connected, and its port refuses"
                 );
-                self.down.insert(id, now);
+                self.fenced_at.insert(id, now);
                 return Some(suspect);
             }
-            (Ok(missing), _) if missing.is_empty() => {
-                self.probe_brokers(id, case, Stage::Confirmation, &[suspect]);
+            (Ok(unprobed), _) if unprobed.is_empty() => {
+                self.probe_brokers(id, investigation, Confirming, &[suspect]);
                 return None;
             }
-            (Ok(_), Stage::Witnesses(WITNESS_ROUNDS)) => Objection::NoWitness,
-            (Ok(missing), stage) => {
-                let number = if let Stage::Witnesses(last) = stage {
-                    last + 1
-                } else {
-                    1
+            (Ok(_), ProbingWitnesses { attempt }) if attempt == WITNESS_ATTEMPTS_MAX => {
+                FencingObjection::NoWitness
+            }
+            (Ok(unprobed), stage) => {
+                let attempt = match stage {
+                    ProbingWitnesses { attempt } => attempt + 1,
+                    _ => 1,
                 };
-                self.probe_brokers(id, case, Stage::Witnesses(number), &missing);
+                self.probe_brokers(id, investigation, ProbingWitnesses { attempt }, &unprobed);
                 return None;
             }
-            (Err(objection), _) => objection,
         };
-        // If others refuse or have disconnected too, a proxy may soon admit them one by one.
-        let is_alone =
-            !case.has_failed_witness() && (self.cases.is_empty() || self.unseen.contains(&id));
-        if objection == Objection::NoWitness && is_alone && case.retries < RETRIES_MS.len() {
-            self.pause(view, id, case);
+
+        // If other brokers refuse or have disconnected too, a proxy may be the cause, and may soon
+        // admit them one by one. A retry could then find a witness against a running broker.
+        let is_only_suspect = !investigation.has_failed_witness()
+            && (self.investigations.is_empty() || self.unseen_brokers.contains(&id));
+        let has_retries_left = investigation.retries < RETRY_BACKOFFS_MS.len();
+        if objection == FencingObjection::NoWitness && is_only_suspect && has_retries_left {
+            self.retry_later(view, id, investigation);
         } else {
-            let why = objection.words();
-            tracing::info!("Broker {id} seems to have crashed, but keeps its session: {why}");
+            let reason = objection.message();
+            tracing::info!("Broker {id} seems to have crashed, but keeps its session: {reason}");
         }
         None
     }
 
-    /// The brokers that may have died unseen.
-    fn silent_brokers(&self, view: &View<'_>, sessions: &Sessions) -> BTreeSet<NodeId> {
-        let within_ms = view.settings.heartbeat_interval_ms + LATE_MS;
+    /// Checks the conditions that do not depend on the suspect: this controller has not stalled,
+    /// and crash detection has fenced less than a third of the brokers.
+    fn check_cluster_conditions(&self, view: &View<'_>) -> Result<(), FencingObjection> {
+        if view.now.instant < self.distrust_disconnects_until {
+            return Err(FencingObjection::ControllerStalled);
+        }
+
         let brokers = view.image.brokers().values();
-        let silent = brokers
-            .filter(|it| !it.fenced && !self.down.contains_key(&it.id))
-            .filter(|it| {
-                !sessions.has_session(it.id, it.epoch, view.now.instant, within_ms)
-                    || (self.unseen.contains(&it.id)
-                        && !self.cases.get(&it.id).is_some_and(Case::has_refused))
-            });
-        silent.map(|it| it.id).collect()
+        let broker_count = brokers
+            .filter(|broker| !broker.fenced || self.fenced_at.contains_key(&broker.id))
+            .count();
+        if self.fenced_at.len() >= broker_count.div_ceil(3) {
+            return Err(FencingObjection::TooManyCrashes);
+        }
+        Ok(())
     }
 
-    /// The brokers whose listeners must still accept, so that all conditions hold.
-    fn missing_witnesses<'a>(
+    /// The unfenced brokers that may have died unnoticed: they have missed a heartbeat, or they
+    /// have neither contacted this new controller nor refused a connection.
+    fn silent_brokers(&self, view: &View<'_>, sessions: &Sessions) -> BTreeSet<NodeId> {
+        let timeout_ms = view.settings.heartbeat_interval_ms + HEARTBEAT_TOLERANCE_MS;
+        let has_missed_heartbeat = |broker: &Broker| {
+            !sessions.has_session(broker.id, broker.epoch, view.now.instant, timeout_ms)
+        };
+        let is_unaccounted_for = |id: NodeId| {
+            self.unseen_brokers.contains(&id)
+                && !self
+                    .investigations
+                    .get(&id)
+                    .is_some_and(CrashInvestigation::has_suspect_refused)
+        };
+
+        view.image
+            .brokers()
+            .values()
+            .filter(|broker| !broker.fenced && !self.fenced_at.contains_key(&broker.id))
+            .filter(|broker| has_missed_heartbeat(broker) || is_unaccounted_for(broker.id))
+            .map(|broker| broker.id)
+            .collect()
+    }
+
+    /// Chooses a witness for each ISR of `suspect`, and returns the witnesses that have yet to be
+    /// probed. Fails if an ISR has none, or if the fencing would cause an unclean election.
+    fn unprobed_witnesses<'a>(
         &self,
         view: &View<'a>,
         sessions: &Sessions,
         suspect: NodeId,
-        case: &Case,
-    ) -> Result<Vec<&'a Broker>, Objection> {
-        let (now, brokers) = (view.now.instant, view.image.brokers());
-        let counted = brokers
-            .values()
-            .filter(|it| !it.fenced || self.down.contains_key(&it.id));
-        if now < self.doubt_until {
-            return Err(Objection::Stall);
-        } else if self.down.len() >= counted.count().div_ceil(3) {
-            return Err(Objection::TooMany);
-        }
+        investigation: &CrashInvestigation,
+    ) -> Result<Vec<&'a Broker>, FencingObjection> {
+        let brokers = view.image.brokers();
         let silent = self.silent_brokers(view, sessions);
-        let lively = brokers.values().filter(|it| {
-            let is_suspected = it.id == suspect || self.cases.contains_key(&it.id);
-            !(it.fenced
-                || is_suspected
-                || self.down.contains_key(&it.id)
-                || silent.contains(&it.id))
-                && case.witnesses.get(&it.id) != Some(&false)
-                && self.ports.accepted(it).next().is_some()
-        });
-        let lively = BTreeSet::from_iter(lively.map(|it| it.id));
-        let mut chosen = BTreeSet::from_iter(case.witnesses.keys().copied());
-        chosen.retain(|id| lively.contains(id));
+        let candidates: BTreeSet<_> = brokers
+            .values()
+            .filter(|broker| !broker.fenced && !self.fenced_at.contains_key(&broker.id))
+            .filter(|broker| broker.id != suspect && !self.investigations.contains_key(&broker.id))
+            .filter(|broker| !silent.contains(&broker.id))
+            .filter(|broker| investigation.witness_results.get(&broker.id) != Some(&false))
+            .filter(|broker| self.prober.accepted_probes(broker).next().is_some())
+            .map(|broker| broker.id)
+            .collect();
+
+        // The witnesses that have accepted already serve for as many ISRs as they can.
+        let mut witnesses = BTreeSet::from_iter(investigation.witness_results.keys().copied());
+        witnesses.retain(|id| candidates.contains(id));
+
         let configs = ElectionConfigs::new(view);
-        let members = view
+        let in_sync = view
             .image
             .partitions_with_isr_member_around(suspect, ScanPosition::default());
-        for (
-            _,
-            FoundPartition {
-                topic, state: it, ..
-            },
-        ) in members.filter(|it| it.1.state.replicas().len() > 1)
-        {
-            let is_last = it.isr().len() == 1;
-            if is_last && configs.allows_unclean(topic) {
-                return Err(Objection::UncleanElection);
+        for (_, found) in in_sync.filter(|(_, found)| found.state.replicas().len() > 1) {
+            let partition = found.state;
+            let is_alone_in_isr = partition.isr().len() == 1;
+            if is_alone_in_isr && configs.allows_unclean(found.topic) {
+                return Err(FencingObjection::UncleanElection);
             }
-            let successors = if is_last { it.elr() } else { it.isr() }.iter();
-            let mut successors = successors
+
+            let members = if is_alone_in_isr {
+                partition.elr()
+            } else {
+                partition.isr()
+            };
+            let mut successors = members
+                .iter()
                 .map(|id| NodeId(*id))
-                .filter(|id| *id != suspect && view.image.may_lead(it, id.0));
+                .filter(|id| *id != suspect && view.image.may_lead(partition, id.0));
             if !silent.is_empty() && successors.clone().any(|id| silent.contains(&id)) {
-                return Err(Objection::NoWitness);
+                return Err(FencingObjection::NoWitness);
             }
-            // Without a successor, the partition waits for the suspect, as it would after the
-            // session.
-            let waits = is_last && successors.clone().next().is_none();
-            if !waits && !successors.clone().any(|id| chosen.contains(&id)) {
-                chosen.insert(
-                    successors
-                        .find(|id| lively.contains(id))
-                        .ok_or(Objection::NoWitness)?,
-                );
+
+            // A partition without a successor needs no witness. It waits for the suspect, just as
+            // it would after the session has expired.
+            let waits_for_suspect = is_alone_in_isr && successors.clone().next().is_none();
+            if !waits_for_suspect && !successors.clone().any(|id| witnesses.contains(&id)) {
+                let witness = successors.find(|id| candidates.contains(id));
+                witnesses.insert(witness.ok_or(FencingObjection::NoWitness)?);
             }
         }
-        if chosen.is_empty() {
-            chosen.insert(*lively.first().ok_or(Objection::NoWitness)?);
+
+        if witnesses.is_empty() {
+            witnesses.insert(*candidates.first().ok_or(FencingObjection::NoWitness)?);
         }
-        let missing = chosen.iter().filter(|id| !case.witnesses.contains_key(id));
-        Ok(missing.map(|id| &*brokers[id]).collect())
+        let unprobed = witnesses
+            .iter()
+            .filter(|id| !investigation.witness_results.contains_key(id));
+        Ok(unprobed.map(|id| &*brokers[id]).collect())
     }
 }

@@ -1,5 +1,8 @@
-//! Which listeners of the brokers have accepted a connection from this node. A standby controller
-//! collects this evidence too, so that it can see a crash as soon as it leads.
+//! Finds out which listeners of the brokers accept connections from this node.
+//!
+//! A refused connection is evidence of a crash only if the same listener has accepted one before.
+//! So each listener gets *baseline probes* until one succeeds. A standby controller sends them too,
+//! so that it can detect a crash as soon as it becomes active.
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,21 +12,29 @@ use crate::controller::safeguards::SafeguardPolicy;
 use crate::image::Broker;
 use crate::types::{BrokerEpoch, Instant, NodeId, PortState, quote};
 
-/// A broker opens its ports after its unfencing. The pause before an attempt doubles up to a
-/// minute.
-const FIRST_PAUSE_MS: u64 = 125;
-const DOUBLINGS_MAX: u32 = 9;
-/// The time between the first connections to two listeners.
-const PACE_MS: u64 = 2;
-/// After so many attempts, a listener is given up if another one has accepted. Otherwise `status`
-/// reports that the rule cannot work.
-const ATTEMPTS: u32 = 8;
-/// Further listeners of a broker are not watched.
-const LISTENERS_MAX: usize = 16;
-/// The least time between two searches of a standby controller for new brokers.
-const SEARCH_PAUSE_MS: u64 = 100;
+/// The delay before the first baseline probe of a listener, because a broker opens its ports only
+/// after its unfencing. The delay doubles with each attempt, up to about a minute.
+const FIRST_BACKOFF_MS: u64 = 125;
+const BACKOFF_DOUBLINGS_MAX: u32 = 9;
+/// The interval that spreads out the baseline probes of different listeners.
+const PROBE_SPACING_MS: u64 = 2;
+/// After this many failed baseline probes, we give up on a listener if another one of its broker
+/// has accepted. If none has, `kraftd status` reports that crash detection cannot work for the
+/// broker.
+const BASELINE_ATTEMPTS_MAX: u32 = 8;
+/// Only this many listeners of each broker are probed.
+const LISTENERS_PER_BROKER_MAX: usize = 16;
+/// The shortest interval at which a standby controller searches the metadata for new brokers.
+const STANDBY_SCAN_INTERVAL_MS: u64 = 100;
 
-/// A connection that the shell opens and closes, without sending anything.
+/// Identifies one round of probes in the investigation of a suspected crash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct ProbeRound {
+    pub suspect: NodeId,
+    pub number: u64,
+}
+
+/// A request to open a TCP connection to a broker's listener, and to close it without sending data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PortProbe {
     pub broker: NodeId,
@@ -31,125 +42,199 @@ pub struct PortProbe {
     pub listener: String,
     pub host: String,
     pub port: u16,
-    /// The address that has accepted. The shell fills it in, and uses it if the host does not
-    /// resolve: the name of a pod vanishes with its process.
+    /// The IP address that has accepted a connection. The network layer fills it in, and falls back
+    /// to it if `host` no longer resolves: the DNS name of a pod vanishes with its process.
     pub address: Option<IpAddr>,
-    /// The suspect and the round of its case; `None` for the first connection.
-    pub(super) case: Option<(NodeId, u64)>,
+    /// The round of a crash investigation that this probe belongs to; `None` for a baseline probe.
+    pub(super) round: Option<ProbeRound>,
 }
 
+/// The progress of the baseline probes of one listener.
 #[derive(Debug)]
-struct Listener {
+struct ListenerBaseline {
     probe: PortProbe,
     attempts: u32,
-    /// A first connection is due or under way.
+    /// Whether a baseline probe is scheduled or under way.
     is_pending: bool,
 }
 
+impl ListenerBaseline {
+    const fn has_accepted(&self) -> bool {
+        self.probe.address.is_some()
+    }
+}
+
+/// The probed listeners of one broker during one broker epoch.
+#[derive(Debug)]
+struct BrokerListeners {
+    epoch: BrokerEpoch,
+    listeners: Vec<ListenerBaseline>,
+}
+
+impl BrokerListeners {
+    fn new(broker: &Broker) -> Self {
+        let endpoints = broker.endpoints.iter().take(LISTENERS_PER_BROKER_MAX);
+        let listeners = endpoints.map(|endpoint| ListenerBaseline {
+            probe: PortProbe {
+                broker: broker.id,
+                epoch: broker.epoch,
+                listener: endpoint.name.clone(),
+                host: endpoint.host.clone(),
+                port: endpoint.port,
+                address: None,
+                round: None,
+            },
+            attempts: 0,
+            is_pending: false,
+        });
+        Self {
+            epoch: broker.epoch,
+            listeners: listeners.collect(),
+        }
+    }
+}
+
+/// A baseline probe that is to be sent at a later time. Sorts by that time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ScheduledProbe {
+    due: Instant,
+    broker: NodeId,
+    listener_index: usize,
+}
+
+/// Schedules the probes of the brokers' listeners, and remembers which listeners have accepted a
+/// connection. A node keeps its prober whether it is the active controller or a standby.
 #[derive(Debug, Default)]
 pub struct PortProber {
-    brokers: BTreeMap<NodeId, (BrokerEpoch, Vec<Listener>)>,
-    /// When to probe which listener of a broker.
-    timers: BTreeSet<(Instant, NodeId, usize)>,
-    last_first: Instant,
-    next_search: Instant,
-    /// The number of the last round of any case. A late answer can outlive a leadership.
+    brokers: BTreeMap<NodeId, BrokerListeners>,
+    schedule: BTreeSet<ScheduledProbe>,
+    /// The time from which the backoff of the most recently scheduled baseline probe counts.
+    last_slot_at: Instant,
+    next_standby_scan_at: Instant,
+    /// The number of the last probe round of any crash investigation. It is kept here because a
+    /// late result can arrive after this node has lost and regained the leadership.
     pub(super) last_round: u64,
-    /// For the shell.
-    pub probes: Vec<PortProbe>,
+    /// The probes that the node has yet to pass to the network layer.
+    pub outgoing_probes: Vec<PortProbe>,
 }
 
 impl PortProber {
+    /// When the next scheduled baseline probe is due.
     #[must_use]
     pub fn due(&self) -> Instant {
-        self.timers.first().map_or(Instant::NEVER, |it| it.0)
+        self.schedule
+            .first()
+            .map_or(Instant::NEVER, |scheduled| scheduled.due)
     }
 
+    /// Whether a standby controller should call [`Self::run_as_standby`] now.
     #[must_use]
     pub fn has_standby_work(&self, now: Instant) -> bool {
-        self.due().min(self.next_search) <= now
+        self.due().min(self.next_standby_scan_at) <= now
     }
 
-    /// The work of a controller that gets no heartbeats.
-    pub fn stand_by(&mut self, view: &View<'_>) {
-        if self.next_search <= view.now.instant {
-            self.next_search = view.now.instant.plus_ms(SEARCH_PAUSE_MS);
-            let unfenced = view.image.brokers().values().filter(|it| !it.fenced);
-            unfenced.for_each(|it| self.watch(view, it));
+    /// Schedules and queues baseline probes on a standby controller. It gets no heartbeats, so it
+    /// finds the unfenced brokers in the metadata.
+    pub fn run_as_standby(&mut self, view: &View<'_>) {
+        let now = view.now.instant;
+        if self.next_standby_scan_at <= now {
+            self.next_standby_scan_at = now.plus_ms(STANDBY_SCAN_INTERVAL_MS);
+            for broker in view
+                .image
+                .brokers()
+                .values()
+                .filter(|broker| !broker.fenced)
+            {
+                self.schedule_baseline_probes(view, broker);
+            }
         }
         self.run_timers(view);
     }
 
-    /// Plans a connection to each listener of an unfenced broker that has not accepted one yet.
-    pub(super) fn watch(&mut self, view: &View<'_>, broker: &Broker) {
-        let (id, epoch) = (broker.id, broker.epoch);
-        if self.brokers.get(&id).is_none_or(|it| it.0 != epoch) {
-            let listeners = broker
-                .endpoints
-                .iter()
-                .take(LISTENERS_MAX)
-                .map(|it| Listener {
-                    probe: PortProbe {
-                        broker: id,
-                        epoch,
-                        listener: it.name.clone(),
-                        host: it.host.clone(),
-                        port: it.port,
-                        address: None,
-                        case: None,
-                    },
-                    attempts: 0,
-                    is_pending: false,
-                });
-            self.brokers.insert(id, (epoch, listeners.collect()));
+    /// Schedules a probe of each listener of an unfenced `broker` that has not yet accepted a
+    /// connection in this broker epoch.
+    pub(super) fn schedule_baseline_probes(&mut self, view: &View<'_>, broker: &Broker) {
+        let id = broker.id;
+        if self
+            .brokers
+            .get(&id)
+            .is_none_or(|known| known.epoch != broker.epoch)
+        {
+            self.brokers.insert(id, BrokerListeners::new(broker));
             self.brokers
                 .retain(|id, _| view.image.broker(*id).is_some());
-            self.timers.retain(|it| it.1 != id);
+            self.schedule.retain(|scheduled| scheduled.broker != id);
         }
-        let has_one = self.accepted(broker).next().is_some();
-        let listeners = self
-            .brokers
-            .get_mut(&id)
-            .into_iter()
-            .flat_map(|it| &mut it.1);
-        for (at, it) in listeners.enumerate() {
-            let is_wanted = it.probe.address.is_none() && !(has_one && it.attempts >= ATTEMPTS);
-            if is_wanted && !it.is_pending && SafeguardPolicy::of(view).detects_crashes() {
-                it.is_pending = true;
-                self.last_first = self.last_first.plus_ms(PACE_MS).max(view.now.instant);
-                let pause_ms = FIRST_PAUSE_MS << it.attempts.min(DOUBLINGS_MAX);
-                self.timers
-                    .insert((self.last_first.plus_ms(pause_ms), id, at));
+
+        let Some(known) = self.brokers.get_mut(&id) else {
+            return;
+        };
+        let has_any_accepted = known.listeners.iter().any(ListenerBaseline::has_accepted);
+        for (listener_index, listener) in known.listeners.iter_mut().enumerate() {
+            let is_given_up = has_any_accepted && listener.attempts >= BASELINE_ATTEMPTS_MAX;
+            if listener.has_accepted()
+                || is_given_up
+                || listener.is_pending
+                || !SafeguardPolicy::of(view).detects_crashes()
+            {
+                continue;
             }
+
+            listener.is_pending = true;
+            self.last_slot_at = self
+                .last_slot_at
+                .plus_ms(PROBE_SPACING_MS)
+                .max(view.now.instant);
+            let backoff_ms = FIRST_BACKOFF_MS << listener.attempts.min(BACKOFF_DOUBLINGS_MAX);
+            self.schedule.insert(ScheduledProbe {
+                due: self.last_slot_at.plus_ms(backoff_ms),
+                broker: id,
+                listener_index,
+            });
         }
     }
 
+    /// Queues the baseline probes that are due, and cancels those that are no longer needed.
     pub(super) fn run_timers(&mut self, view: &View<'_>) {
-        while self.due() <= view.now.instant
-            && let Some((_, id, at)) = self.timers.pop_first()
-        {
-            if let Some(it) = self.brokers.get_mut(&id).map(|it| &mut it.1[at]) {
-                it.is_pending = unfenced(view, &it.probe).is_some()
-                    && SafeguardPolicy::of(view).detects_crashes();
-                self.probes.extend(it.is_pending.then(|| it.probe.clone()));
+        while self.due() <= view.now.instant {
+            let Some(scheduled) = self.schedule.pop_first() else {
+                break;
+            };
+            let Some(known) = self.brokers.get_mut(&scheduled.broker) else {
+                continue;
+            };
+
+            let listener = &mut known.listeners[scheduled.listener_index];
+            listener.is_pending = unfenced_target(view, &listener.probe).is_some()
+                && SafeguardPolicy::of(view).detects_crashes();
+            if listener.is_pending {
+                self.outgoing_probes.push(listener.probe.clone());
             }
         }
     }
 
-    /// Takes the result of a first connection, and ignores others.
-    pub fn probed(&mut self, view: &View<'_>, mut probe: PortProbe, state: PortState) {
-        let address = probe.address.take().filter(|_| state == PortState::Accepts);
-        let mut listeners = self
-            .brokers
-            .get_mut(&probe.broker)
-            .into_iter()
-            .flat_map(|it| &mut it.1);
-        if let Some(it) = listeners.find(|it| it.probe == probe) {
-            (it.probe.address, it.is_pending) = (address, false);
-            it.attempts = it.attempts.saturating_add(1);
+    /// Records the result of a baseline probe, and schedules another attempt if one is needed. The
+    /// result of a probe from a crash investigation is not recorded.
+    pub fn on_baseline_result(&mut self, view: &View<'_>, mut probe: PortProbe, state: PortState) {
+        // Without its address, the probe equals the stored one from which it was cloned.
+        let address = probe.address.take();
+        if let Some(known) = self.brokers.get_mut(&probe.broker)
+            && let Some(listener) = known
+                .listeners
+                .iter_mut()
+                .find(|listener| listener.probe == probe)
+        {
+            listener.probe.address = if state == PortState::Accepts {
+                address
+            } else {
+                None
+            };
+            listener.is_pending = false;
+            listener.attempts = listener.attempts.saturating_add(1);
         }
-        if let Some(broker) = unfenced(view, &probe) {
-            self.watch(view, broker);
+
+        if let Some(broker) = unfenced_target(view, &probe) {
+            self.schedule_baseline_probes(view, broker);
         }
     }
 
@@ -157,41 +242,49 @@ impl PortProber {
         self.brokers.keys().copied()
     }
 
-    /// The listeners that have accepted in this epoch of the broker.
-    pub(super) fn accepted<'a>(
+    /// A probe for each listener of `broker` that has accepted a connection in this broker epoch.
+    pub(super) fn accepted_probes<'a>(
         &'a self,
         broker: &Broker,
     ) -> impl Iterator<Item = &'a PortProbe> + use<'a> {
-        let known = self
-            .brokers
+        self.brokers
             .get(&broker.id)
-            .filter(|it| it.0 == broker.epoch);
-        let probes = known.into_iter().flat_map(|it| &it.1).map(|it| &it.probe);
-        probes.filter(|it| it.address.is_some())
+            .filter(|known| known.epoch == broker.epoch)
+            .into_iter()
+            .flat_map(|known| &known.listeners)
+            .filter(|listener| listener.has_accepted())
+            .map(|listener| &listener.probe)
     }
 
-    /// The unfenced brokers of which no listener has accepted, each with its first address.
-    pub(in crate::controller::safeguards) fn unreachable(
+    /// The unfenced brokers whose listeners have all failed their baseline probes, each with the
+    /// `host:port` of its first listener.
+    pub(in crate::controller::safeguards) fn unreachable_brokers(
         &self,
         view: &View<'_>,
     ) -> impl Iterator<Item = (NodeId, String)> {
-        let has_failed = |it: &Listener| it.probe.address.is_none() && it.attempts >= ATTEMPTS;
-        let failed = self
-            .brokers
+        let has_failed = |listener: &ListenerBaseline| {
+            !listener.has_accepted() && listener.attempts >= BASELINE_ATTEMPTS_MAX
+        };
+        self.brokers
             .values()
-            .filter(move |it| it.1.iter().all(has_failed));
-        failed
-            .filter_map(|it| Some(&it.1.first()?.probe))
-            .filter(|it| {
-                unfenced(view, it).is_some() && SafeguardPolicy::of(view).detects_crashes()
+            .filter(move |known| known.listeners.iter().all(has_failed))
+            .filter_map(|known| Some(&known.listeners.first()?.probe))
+            .filter(|probe| {
+                unfenced_target(view, probe).is_some()
+                    && SafeguardPolicy::of(view).detects_crashes()
             })
-            .map(|it| (it.broker, format!("{}:{}", quote(&it.host), it.port)))
+            .map(|probe| {
+                (
+                    probe.broker,
+                    format!("{}:{}", quote(&probe.host), probe.port),
+                )
+            })
     }
 }
 
-/// The broker of a probe, if that registration still works.
-fn unfenced<'a>(view: &View<'a>, probe: &PortProbe) -> Option<&'a Broker> {
+/// The broker that `probe` is aimed at, if it is unfenced and still has the probe's broker epoch.
+fn unfenced_target<'a>(view: &View<'a>, probe: &PortProbe) -> Option<&'a Broker> {
     view.image
         .broker(probe.broker)
-        .filter(|it| it.epoch == probe.epoch && !it.fenced)
+        .filter(|broker| broker.epoch == probe.epoch && !broker.fenced)
 }

@@ -1,9 +1,10 @@
-//! Applies the metadata and the settings to a wait: its replicas, its verdict and its election.
+//! Evaluates a waiting election against the current metadata and configs: its deadline, its
+//! candidates, its verdict, and the record that elects the winner.
 
-use super::deadlines::Deadlines;
-use super::doubts::Known;
-use super::verdict::{Copies, Replica, Verdict};
-use super::wait::Wait;
+use super::deadlines::ReplicaDeadlines;
+use super::gate::BrokerHistory;
+use super::verdict::{CandidateReplica, ComparisonVerdict, ElectionCandidates};
+use super::waiting_election::WaitingElection;
 use crate::controller::View;
 use crate::controller::partitions::election::{Claim, Election};
 use crate::controller::partitions::leaders::ElectionConfigs;
@@ -11,150 +12,200 @@ use crate::controller::partitions::partition_change::Change;
 use crate::controller::partitions::rules::Rules;
 use crate::controller::safeguards::SafeguardPolicy;
 use crate::controller::safeguards::broker_access::BrokerAccess;
-use crate::controller::safeguards::replaced_disks::NewDisks;
+use crate::controller::safeguards::replaced_disks::PendingDirectoryReports;
 use crate::image::FoundPartition;
 use crate::records::VersionedRecord;
 use crate::types::{Instant, NodeId, Uuid};
 
-/// A partition on hold tries a denied query again after this time.
-const DENIED_MS: u64 = 60_000;
+/// How long an election awaits no answers after a broker has denied us a permission on its topic.
+/// An election that is still on hold by then repeats its queries.
+const DENIAL_BACKOFF_MS: u64 = 60_000;
 
-/// Judges waits on one image.
-pub(in crate::controller) struct Comparator<'a> {
-    pub(super) view: &'a View<'a>,
-    pub(super) wait_ms: u64,
-    /// The operator has set the time.
-    waits_for_all: bool,
-    rules: Rules<'a>,
-    configs: ElectionConfigs<'a>,
-    new_disks: &'a NewDisks,
+/// Whether a waiting election still applies to its partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum WaitValidity {
+    Valid,
+    MustStartOver,
 }
 
-impl<'a> Comparator<'a> {
-    pub(in crate::controller) fn new(view: &'a View<'a>, new_disks: &'a NewDisks) -> Self {
+/// Evaluates waiting elections against the metadata and the configs of one moment.
+pub(in crate::controller) struct LogComparator<'a> {
+    pub(super) view: &'a View<'a>,
+    /// The value of `kraftd.election.compare.ms`, or its default; 0 if comparisons are off.
+    pub(super) base_wait_ms: u64,
+    /// Whether the operator has set `kraftd.election.compare.ms`. Elections then wait that long for
+    /// every replica, even for one that is down.
+    waits_for_all_replicas: bool,
+    rules: Rules<'a>,
+    election_configs: ElectionConfigs<'a>,
+    directory_reports: &'a PendingDirectoryReports,
+}
+
+impl<'a> LogComparator<'a> {
+    pub(in crate::controller) fn new(
+        view: &'a View<'a>,
+        directory_reports: &'a PendingDirectoryReports,
+    ) -> Self {
+        let policy = SafeguardPolicy::of(view);
         Self {
             view,
-            wait_ms: SafeguardPolicy::of(view).compare_ms(),
-            waits_for_all: SafeguardPolicy::of(view).has_explicit_compare_ms(),
-            rules: Rules::new(SafeguardPolicy::of(view)),
-            configs: ElectionConfigs::new(view),
-            new_disks,
+            base_wait_ms: policy.compare_ms(),
+            waits_for_all_replicas: policy.has_explicit_compare_ms(),
+            rules: Rules::new(policy),
+            election_configs: ElectionConfigs::new(view),
+            directory_reports,
         }
     }
 
-    /// The new directory of a replica whose report is on hold.
-    pub(super) fn new_directory(&self, found: FoundPartition<'_>, id: i32) -> Option<Uuid> {
-        let directory = self.new_disks.reported(self.view.image, found, NodeId(id));
-        directory.filter(|_| !self.rules.image.has_online_replica(found.state, id))
+    /// If the replica on broker `id` is on hold because of a replaced disk, the new directory that
+    /// the broker has reported for it.
+    pub(super) fn held_directory(&self, found: FoundPartition<'_>, id: i32) -> Option<Uuid> {
+        let directory =
+            self.directory_reports
+                .reported_directory(self.view.image, found, NodeId(id))?;
+        let is_online = self.rules.image.has_online_replica(found.state, id);
+        (!is_online).then_some(directory)
     }
 
-    /// Whether a later choice of Java replaces this one. A replica on hold yields to an online one.
-    pub(super) fn is_replaced(&self, found: FoundPartition<'_>, old: i32, new: i32) -> bool {
-        let is_on_hold = |id| self.new_directory(found, id).is_some();
-        let stays = self.rules.image.may_lead(found.state, old)
-            || (self.rules.image.is_active(old) && is_on_hold(old) && is_on_hold(new));
-        !stays
+    /// Whether a waiting election keeps broker `old` as Kafka's choice, when Kafka would now elect
+    /// `new`. It does while `old` can lead. A replica on hold yields only to an online replica.
+    pub(super) fn keeps_old_choice(&self, found: FoundPartition<'_>, old: i32, new: i32) -> bool {
+        let is_on_hold = |id| self.held_directory(found, id).is_some();
+        self.rules.image.may_lead(found.state, old)
+            || (self.rules.image.is_active(old) && is_on_hold(old) && is_on_hold(new))
     }
 
-    /// Moves the deadline of the wait. Returns false if the election must start over.
-    pub(super) fn update(&self, found: FoundPartition<'_>, wait: &mut Wait) -> bool {
-        let (topic, partition) = (found.topic, found.state);
+    /// Adjusts the deadline of `election` to the current metadata and configs, and tells whether
+    /// the election still applies.
+    pub(super) fn refresh_deadline(
+        &self,
+        found: FoundPartition<'_>,
+        election: &mut WaitingElection,
+    ) -> WaitValidity {
+        let partition = found.state;
         let now = self.view.now.instant;
-        let allows_unclean = || wait.is_requested || self.configs.allows_unclean(topic);
-        if (wait.choice.claim == Claim::First && !allows_unclean())
-            || partition.leader_epoch() != wait.leader_epoch
-        {
-            return false;
+
+        let is_forbidden_unclean = election.choice.claim == Claim::First
+            && !election.is_requested
+            && !self.election_configs.allows_unclean(found.topic);
+        if is_forbidden_unclean || partition.leader_epoch() != election.leader_epoch {
+            return WaitValidity::MustStartOver;
         }
+
+        // While the replica of Kafka's choice is offline, the election is on hold. The base wait
+        // begins when the hold ends. A client's request cannot wait without a deadline.
         if !self
             .rules
             .image
-            .has_online_replica(partition, wait.choice.broker)
+            .has_online_replica(partition, election.choice.broker)
         {
-            // The wait begins when the hold ends.
-            wait.deadline = Instant::NEVER;
-            return self.wait_ms > 0 && !wait.is_requested;
+            election.deadline = Instant::NEVER;
+            return if self.base_wait_ms > 0 && !election.is_requested {
+                WaitValidity::Valid
+            } else {
+                WaitValidity::MustStartOver
+            };
         }
+
         // An operator who raises the time needs it from now on, for example to restart a broker.
-        if std::mem::replace(&mut wait.wait_ms, self.wait_ms) < self.wait_ms && !wait.is_requested {
-            wait.deadline = now.plus_ms(self.wait_ms);
+        let full_wait_from_now = now.plus_ms(self.base_wait_ms);
+        let previous_wait_ms = std::mem::replace(&mut election.base_wait_ms, self.base_wait_ms);
+        if previous_wait_ms < self.base_wait_ms && !election.is_requested {
+            election.deadline = full_wait_from_now;
         }
-        // An operator can shorten a long wait.
-        wait.deadline = wait.deadline.min(now.plus_ms(self.wait_ms));
-        true
+
+        // An operator can also shorten a long wait.
+        election.deadline = election.deadline.min(full_wait_from_now);
+        WaitValidity::Valid
     }
 
-    /// `None` if Java's choice is no longer a replica.
-    pub(super) fn copies<'w>(
+    /// The replicas among which `election` chooses, with their answers so far. `None` if Kafka's
+    /// choice is no longer a replica on a registered broker.
+    pub(super) fn candidates<'e>(
         &self,
-        known: &Known,
+        history: &BrokerHistory,
         access: &BrokerAccess,
         found: FoundPartition<'_>,
-        wait: &'w Wait,
-    ) -> Option<Copies<'w>> {
+        election: &'e WaitingElection,
+    ) -> Option<ElectionCandidates<'e>> {
+        let view = self.view;
+        let now = view.now.instant;
         let partition = found.state;
-        let (view, now) = (self.view, self.view.now.instant);
-        let is_denied = wait.denied_at.is_some_and(|at| now.since(at) < DENIED_MS);
-        let awaits_all = self.waits_for_all || wait.deadline == Instant::NEVER;
-        let deadlines = Deadlines {
+        let is_denied = election
+            .denied_at
+            .is_some_and(|at| now.since(at) < DENIAL_BACKOFF_MS);
+        let awaits_all_replicas = self.waits_for_all_replicas || election.is_on_hold();
+        let deadlines = ReplicaDeadlines {
             view,
             access,
             found,
-            wait,
-            wait_ms: self.wait_ms,
-            allows_unclean: self.configs.allows_unclean(found.topic),
+            election,
+            base_wait_ms: self.base_wait_ms,
+            allows_unclean: self.election_configs.allows_unclean(found.topic),
         };
+
         let replicas = partition.replicas().iter().filter_map(|&id| {
             let broker = view.image.broker(NodeId(id))?;
             let is_online = self.rules.image.has_online_replica(partition, id);
             let can_lead =
-                broker.is_active() && (is_online || self.new_directory(found, id).is_some());
-            let is_worth_waiting = match awaits_all {
-                true => now < wait.deadline,
-                false => deadlines.awaits(broker, can_lead),
+                broker.is_active() && (is_online || self.held_directory(found, id).is_some());
+            let has_time_left = if awaits_all_replicas {
+                now < election.deadline
+            } else {
+                deadlines.is_awaited(broker, can_lead)
             };
-            Some(Replica {
+            Some(CandidateReplica {
                 broker: id,
                 can_lead,
-                is_awaited: is_worth_waiting
-                    && !is_denied
-                    && known.can_query(view.settings, broker),
-                log: wait.answer_of(broker),
+                is_awaited: has_time_left && !is_denied && history.can_query(view.settings, broker),
+                log: election.answer_of(broker),
             })
         });
-        let mut others = Vec::from_iter(replicas);
-        let is_choice = |replica: &Replica<'_>| replica.broker == wait.choice.broker;
-        let choice = others.remove(others.iter().position(is_choice)?);
-        others.sort_by_key(|replica| self.rules.rank(replica.broker));
-        Some(Copies { choice, others })
+
+        let mut rivals = Vec::from_iter(replicas);
+        let choice_index = rivals
+            .iter()
+            .position(|replica| replica.broker == election.choice.broker)?;
+        let choice = rivals.remove(choice_index);
+        rivals.sort_by_key(|replica| self.rules.rank(replica.broker));
+        Some(ElectionCandidates { choice, rivals })
     }
 
-    pub(super) fn verdict(wait: &Wait, copies: &Copies<'_>) -> Verdict {
-        match wait.deadline == Instant::NEVER {
-            true => copies.verdict_on_hold(),
-            false => copies.verdict(wait.choice.claim == Claim::First),
+    pub(super) fn verdict(
+        election: &WaitingElection,
+        candidates: &ElectionCandidates<'_>,
+    ) -> ComparisonVerdict {
+        if election.is_on_hold() {
+            candidates.verdict_on_hold()
+        } else {
+            candidates.verdict(election.choice.claim)
         }
     }
 
-    /// Java's record if Java could elect this replica, and otherwise that of an unclean election.
-    pub(super) fn elect(&self, found: FoundPartition<'a>, leader: i32) -> Option<VersionedRecord> {
+    /// The record that elects `leader`. It is that of a clean election if Kafka could elect this
+    /// replica cleanly, and else that of an unclean one. It also assigns a held replica's
+    /// directory.
+    pub(super) fn election_record(
+        &self,
+        found: FoundPartition<'a>,
+        leader: i32,
+    ) -> Option<VersionedRecord> {
         let is_leader = |id| id == leader;
-        let change = Change::new(
-            self.rules,
-            found,
-            self.configs.of_topic(found.topic).min_isr,
-        );
-        let change = change.may_lead(&is_leader).election(Election::Unclean);
-        match self.new_directory(found, leader) {
+        let min_isr = self.election_configs.of_topic(found.topic).min_isr;
+        let change = Change::new(self.rules, found, min_isr)
+            .may_lead(&is_leader)
+            .election(Election::Unclean);
+
+        match self.held_directory(found, leader) {
             Some(directory) => change.directory(leader, directory).ungated_record(),
             None => change.ungated_record(),
         }
     }
 
-    /// Tries the election from the start. Java may have another choice now, which then waits.
-    pub(super) fn start_over(&self, found: FoundPartition<'a>) -> Change<'a> {
-        let config = self.configs.of_topic(found.topic);
-        let change = Change::new(self.rules, found, config.min_isr);
-        change.election(config.election)
+    /// The change that runs the partition's election from the start. Kafka may choose another
+    /// replica now, and that election may wait for a comparison in turn.
+    pub(super) fn fresh_election(&self, found: FoundPartition<'a>) -> Change<'a> {
+        let config = self.election_configs.of_topic(found.topic);
+        Change::new(self.rules, found, config.min_isr).election(config.election)
     }
 }

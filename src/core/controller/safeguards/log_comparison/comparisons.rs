@@ -1,421 +1,551 @@
-//! All elections that wait, from their deferral to their records.
+//! Manages all elections that wait for a log comparison, from their deferral to their records.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use super::comparator::Comparator;
-use super::doubts::{ComparisonGate, DeferredElection, Known, Shutdown};
-use super::ending;
-use super::verdict::Verdict;
-use super::wait::Wait;
-use crate::controller::safeguards::broker_access::BrokerAccess;
+use super::comparator::{LogComparator, WaitValidity};
+use super::ending::report_comparison;
+use super::gate::{BrokerHistory, ComparisonGate, DeferredElection, SuspectShutdown};
+use super::verdict::ComparisonVerdict;
+use super::waiting_election::WaitingElection;
+use crate::controller::safeguards::broker_access::{AnswerState, BrokerAccess};
 use crate::controller::safeguards::{DecisionDraft, SafeguardPolicy};
 use crate::controller::{Settings, View};
 use crate::image::{Broker, Image, PartitionKey, ScanPosition};
 use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, Wanted};
 use crate::types::{BrokerNote, Instant, NodeId, Note, NoteKind};
 
-/// The pause between two checks of all waits: this time, and a millisecond for so many waits.
-const SWEEP_MS: u64 = 100;
-const WAITS_PER_MS: usize = 200;
-/// Limit of the notes about waits, and of those about brokers that cannot be queried.
-const NOTES_MAX: usize = 10;
-/// Limit of the notes about awaited brokers, which have no text.
-const AWAITED_MAX: usize = 200;
+/// The shortest interval between two periodic checks of all waiting elections.
+const SWEEP_INTERVAL_MS: u64 = 100;
+/// The interval between those checks grows by a millisecond for this many waiting elections.
+const ELECTIONS_PER_EXTRA_MS: usize = 200;
+/// The limit on the status notes about waiting elections, and on those about brokers that we cannot
+/// query.
+const TEXT_NOTES_MAX: usize = 10;
+/// The limit on the status notes that name a broker whose answer is awaited. They have no text.
+const AWAITED_NOTES_MAX: usize = 200;
 
-/// The elections after a comparison.
+/// Counts the elections that have taken place after a log comparison, for the metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ComparisonCounts {
     pub compared: u64,
-    /// Another replica than Java's choice was elected.
+    /// The elections whose winner was not the replica that Kafka would have elected.
     pub overruled: u64,
-    /// A replica had not answered.
+    /// The elections that took place although a replica had not answered.
     pub incomplete: u64,
 }
 
-#[derive(Debug)]
-pub(crate) struct Comparisons {
-    known: Arc<Known>,
-    is_off: bool,
-    session_ms: u64,
-    waits: BTreeMap<PartitionKey, Wait>,
-    unchecked: VecDeque<PartitionKey>,
-    next_sweep: Instant,
-    /// The comparison tests the logins, and the watch on sick brokers uses them too.
-    pub(in crate::controller::safeguards) access: BrokerAccess,
-    /// For each broker that is Java's choice, one waiting partition on hold and one other.
-    examples: BTreeMap<(NodeId, bool), PartitionKey>,
-    /// For each broker whose answer is missing, one partition that has waited for it.
-    awaited: BTreeMap<NodeId, PartitionKey>,
-    /// Where the last heartbeat of a doubted broker found a partition that keeps the doubt alive.
-    last_members: BTreeMap<NodeId, ScanPosition>,
-    tally: ComparisonCounts,
+/// Who writes the records of an election once its comparison has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::controller) enum ElectionWriter {
+    /// The code that is checking the election now.
+    Caller,
+    /// The ElectLeaders request that waits for the election, so the audit log names its client.
+    PendingRequest,
 }
 
-impl Comparisons {
+/// Groups waiting elections for `kraftd status`, which shows one example of each group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ElectionGroup {
+    kafka_choice: NodeId,
+    is_on_hold: bool,
+}
+
+impl ElectionGroup {
+    fn containing(election: &WaitingElection) -> Self {
+        Self {
+            kafka_choice: NodeId(election.choice.broker),
+            is_on_hold: election.is_on_hold(),
+        }
+    }
+}
+
+/// The elections that wait for a log comparison on the active controller.
+#[derive(Debug)]
+pub(crate) struct LogComparisons {
+    history: Arc<BrokerHistory>,
+    is_disabled: bool,
+    session_ms: u64,
+    waiting: BTreeMap<PartitionKey, WaitingElection>,
+    /// The partitions whose waiting elections the next steps will check.
+    check_queue: VecDeque<PartitionKey>,
+    /// When all waiting elections are next added to `check_queue`.
+    next_sweep_at: Instant,
+    /// Our access to the brokers. The log comparison checks the credentials, and the detection of
+    /// sick brokers relies on the result too.
+    pub(in crate::controller::safeguards) access: BrokerAccess,
+    example_partitions: BTreeMap<ElectionGroup, PartitionKey>,
+    /// For each broker whose answer was missing, one partition whose election has waited for it.
+    awaited_by: BTreeMap<NodeId, PartitionKey>,
+    /// For each broker with a suspect shutdown, where its last heartbeat found a leaderless
+    /// partition that has it in the ISR. The search at the next heartbeat starts there.
+    leaderless_scan_positions: BTreeMap<NodeId, ScanPosition>,
+    counts: ComparisonCounts,
+}
+
+impl LogComparisons {
+    /// Creates the state of a newly active controller. If partitions are leaderless, the previous
+    /// controller may have been comparing their logs, and what it knew of the brokers is lost.
     pub(in crate::controller) fn new(settings: &Settings, image: &Image, now: Instant) -> Self {
-        let is_inheriting = image.leaderless_count() > 0;
-        let brokers = image.brokers().keys().filter(|_| is_inheriting);
-        let known = Known {
-            shutdowns: brokers.map(|id| (*id, Shutdown::Unknown)).collect(),
-            ..Known::default()
+        let may_inherit_elections = image.leaderless_count() > 0;
+
+        let mut history = BrokerHistory::default();
+        if may_inherit_elections {
+            let ids = image.brokers().keys();
+            history.suspect_shutdowns = ids.map(|id| (*id, SuspectShutdown::Unknown)).collect();
+        }
+
+        // The previous controller may have waited for a fenced broker whose next heartbeat is still
+        // to come, or for a broker that it had just unfenced.
+        let starting_until = if may_inherit_elections {
+            now.plus_ms(settings.session_timeout_ms / 2)
+        } else {
+            now
         };
-        // The predecessor may have waited for a broker whose next heartbeat is still to come.
-        let soon = match is_inheriting {
-            true => now.plus_ms(settings.session_timeout_ms / 2),
-            false => now,
-        };
-        let fenced = image.brokers().values().filter(|broker| broker.fenced);
         let mut access = BrokerAccess::default();
-        access
-            .starting
-            .extend(fenced.map(|broker| (broker.id, soon)));
-        // The predecessor may also have waited for a broker that it had just unfenced.
         for broker in image.brokers().values() {
-            if is_inheriting && !broker.fenced {
-                access.unfenced(broker.id, now);
+            if broker.fenced {
+                access.starting_until.insert(broker.id, starting_until);
+            } else if may_inherit_elections {
+                access.on_unfenced(broker.id, now);
             }
         }
+
         Self {
-            known: Arc::new(known),
-            is_off: false,
+            history: Arc::new(history),
+            is_disabled: false,
             session_ms: settings.session_timeout_ms,
-            waits: BTreeMap::new(),
-            unchecked: VecDeque::new(),
-            next_sweep: Instant::NEVER,
+            waiting: BTreeMap::new(),
+            check_queue: VecDeque::new(),
+            next_sweep_at: Instant::NEVER,
             access,
-            examples: BTreeMap::new(),
-            awaited: BTreeMap::new(),
-            last_members: BTreeMap::new(),
-            tally: ComparisonCounts::default(),
+            example_partitions: BTreeMap::new(),
+            awaited_by: BTreeMap::new(),
+            leaderless_scan_positions: BTreeMap::new(),
+            counts: ComparisonCounts::default(),
         }
     }
 
-    /// For a rehearsal, which has no brokers to query, whatever the keys say.
-    pub(in crate::controller) const fn turn_off(&mut self) {
-        self.is_off = true;
+    /// Turns log comparison off, whatever the configs say. A rehearsal has no brokers to query.
+    pub(in crate::controller) const fn disable(&mut self) {
+        self.is_disabled = true;
     }
 
+    /// The gate that defers elections in one decision, or `None` after [`Self::disable`].
     pub(in crate::controller) fn gate<'a>(&self, view: &View<'a>) -> Option<ComparisonGate<'a>> {
-        (!self.is_off).then(|| ComparisonGate {
+        (!self.is_disabled).then(|| ComparisonGate {
             image: view.image,
             settings: view.settings,
-            known: Arc::clone(&self.known),
+            history: Arc::clone(&self.history),
         })
     }
 
-    /// For the shell, which passes each answer to [`Self::answered`].
+    /// Takes the queries to send to the brokers. Each answer goes to [`Self::on_answer`].
     pub(crate) fn take_queries(&mut self) -> Vec<LogQuery> {
-        std::mem::take(&mut self.access.queries)
+        std::mem::take(&mut self.access.outgoing_queries)
     }
 
-    /// Adds the elections since the last call.
-    pub(crate) fn add_tally_to(&mut self, total: &mut ComparisonCounts) {
-        let new = std::mem::take(&mut self.tally);
+    /// Adds the counts of the elections that have taken place since the last call to `total`.
+    pub(crate) fn drain_counts_into(&mut self, total: &mut ComparisonCounts) {
+        let new = std::mem::take(&mut self.counts);
         total.compared += new.compared;
         total.overruled += new.overruled;
         total.incomplete += new.incomplete;
     }
 
+    /// When [`Self::step`] must run next.
     pub(in crate::controller) fn due(&self) -> Instant {
-        match self.unchecked.is_empty() {
-            true => self.next_sweep,
-            false => Instant(0),
+        if self.check_queue.is_empty() {
+            self.next_sweep_at
+        } else {
+            Instant(0)
         }
     }
 
-    /// A new process of the broker registers. A clean shutdown does not undo an earlier crash.
-    pub(in crate::controller) fn registered(
+    /// Records that a new process of broker `id` registers, and how the previous one shut down.
+    pub(in crate::controller) fn on_registration(
         &mut self,
         view: &View<'_>,
         id: NodeId,
-        is_clean: bool,
+        was_clean_shutdown: bool,
     ) {
-        let known = Arc::make_mut(&mut self.known);
-        known
-            .shutdowns
-            .retain(|id, _| view.image.broker(*id).is_some());
-        known
-            .rejections
-            .retain(|id, _| view.image.broker(*id).is_some());
-        self.last_members
-            .retain(|id, _| known.shutdowns.contains_key(id));
+        let history = Arc::make_mut(&mut self.history);
+        let is_registered = |id: &NodeId| view.image.broker(*id).is_some();
+        history.suspect_shutdowns.retain(|id, _| is_registered(id));
+        history.refused_in_epoch.retain(|id, _| is_registered(id));
+        self.leaderless_scan_positions
+            .retain(|id, _| history.suspect_shutdowns.contains_key(id));
         self.access.retain_registered(view);
-        if !is_clean {
-            known.shutdowns.insert(id, Shutdown::Unclean);
-        } else if known.shutdowns.get(&id) == Some(&Shutdown::Unknown) {
-            known.shutdowns.remove(&id);
+
+        // A clean shutdown settles an unknown one, but does not undo an earlier crash.
+        if !was_clean_shutdown {
+            history
+                .suspect_shutdowns
+                .insert(id, SuspectShutdown::Unclean);
+        } else if history.suspect_shutdowns.get(&id) == Some(&SuspectShutdown::Unknown) {
+            history.suspect_shutdowns.remove(&id);
         }
-        self.set_starting(view, id, true);
+        self.on_broker_starting(view, id);
     }
 
-    /// Whether a process of the broker runs, and is not ready to be unfenced yet.
-    pub(in crate::controller) fn set_starting(
-        &mut self,
-        view: &View<'_>,
-        id: NodeId,
-        starts: bool,
-    ) {
+    /// Counts broker `id` as starting for one session timeout: its process runs, but is not ready
+    /// to be unfenced. Elections may wait for such a broker.
+    pub(in crate::controller) fn on_broker_starting(&mut self, view: &View<'_>, id: NodeId) {
         let until = view.now.instant.plus_ms(self.session_ms);
-        match starts {
-            true => self.access.starting.insert(id, until),
-            false => self.access.starting.remove(&id),
-        };
+        self.access.starting_until.insert(id, until);
     }
 
-    /// A broker of Kafka 4.4 often sends no heartbeat while it loads its logs, but still fetches.
-    pub(in crate::controller) fn fetched(&mut self, id: NodeId, now: Instant) {
-        if let Some(until) = self.access.starting.get_mut(&id) {
+    /// Stops counting broker `id` as starting, so that no election waits for it to load its logs.
+    pub(in crate::controller) fn on_broker_not_starting(&mut self, id: NodeId) {
+        self.access.starting_until.remove(&id);
+    }
+
+    /// Extends the time for which broker `id` counts as starting. A broker of Kafka 4.4 often sends
+    /// no heartbeats while it loads its logs, but still fetches the metadata.
+    pub(in crate::controller) fn on_metadata_fetch(&mut self, id: NodeId, now: Instant) {
+        if let Some(until) = self.access.starting_until.get_mut(&id) {
             *until = now.plus_ms(self.session_ms);
         }
     }
 
-    /// A heartbeat of an active broker.
-    pub(in crate::controller) fn on_heartbeat(&mut self, view: &View<'_>, broker: &Broker) {
-        if self.known.shutdowns.contains_key(&broker.id) {
-            let from = self.last_members.remove(&broker.id).unwrap_or_default();
-            if let Some(found) = view.image.find_leaderless_in_sync(broker.id, from) {
-                self.last_members.insert(broker.id, found);
+    /// Called for each heartbeat of an active broker. Forgets its suspect shutdown once that can no
+    /// longer matter, and checks our access to the broker.
+    pub(in crate::controller) fn on_active_heartbeat(&mut self, view: &View<'_>, broker: &Broker) {
+        // A suspect shutdown matters for as long as a leaderless partition has the broker in sync.
+        if self.history.suspect_shutdowns.contains_key(&broker.id) {
+            let from = self
+                .leaderless_scan_positions
+                .remove(&broker.id)
+                .unwrap_or_default();
+            if let Some(position) = view.image.find_leaderless_in_sync(broker.id, from) {
+                self.leaderless_scan_positions.insert(broker.id, position);
             } else {
-                Arc::make_mut(&mut self.known).shutdowns.remove(&broker.id);
+                Arc::make_mut(&mut self.history)
+                    .suspect_shutdowns
+                    .remove(&broker.id);
             }
         }
-        if !self.is_off && SafeguardPolicy::of(view).sends_queries() {
-            self.access.test(view, broker);
+
+        if !self.is_disabled && SafeguardPolicy::of(view).sends_queries() {
+            self.access.check_access(view, broker);
         }
     }
 
-    /// Java's choice stays fixed while it runs, so a broker that starts later does not become it.
-    pub(in crate::controller) fn add(
+    /// Makes a `deferred` election wait for a log comparison, or merges it into the one that waits
+    /// for the same partition already.
+    pub(in crate::controller) fn start_waiting(
         &mut self,
-        comparator: &Comparator<'_>,
+        comparator: &LogComparator<'_>,
         deferred: DeferredElection,
     ) {
-        let Some(found) = comparator.view.image.find(deferred.key) else {
+        let view = comparator.view;
+        let Some(found) = view.image.find(deferred.key) else {
             return;
         };
-        let mut wait = Wait {
-            leader_epoch: deferred.leader_epoch,
-            choice: deferred.choice,
-            deadline: match comparator.new_directory(found, deferred.choice.broker) {
-                Some(_) => Instant::NEVER,
-                None => comparator.view.now.instant.plus_ms(comparator.wait_ms),
-            },
-            wait_ms: comparator.wait_ms,
-            is_requested: false,
-            denied_at: None,
-            answers: Vec::new(),
+        let new_choice = deferred.choice.broker;
+        let deadline = if comparator.held_directory(found, new_choice).is_some() {
+            Instant::NEVER
+        } else {
+            view.now.instant.plus_ms(comparator.base_wait_ms)
         };
-        let old = self.waits.remove(&deferred.key);
-        match old.filter(|old| old.leader_epoch == deferred.leader_epoch) {
-            Some(old)
-                if !comparator.is_replaced(found, old.choice.broker, deferred.choice.broker) =>
+
+        let previous = self.waiting.remove(&deferred.key);
+        let previous = previous.filter(|previous| previous.leader_epoch == deferred.leader_epoch);
+        let mut election = match previous {
+            // Kafka's choice stays fixed while it runs, since Kafka would have elected it by now.
+            Some(previous)
+                if comparator.keeps_old_choice(found, previous.choice.broker, new_choice) =>
             {
-                // After a hold, the wait begins now.
-                let deadline = old.deadline.min(wait.deadline);
-                wait = Wait { deadline, ..old };
+                // If the election was on hold until now, this starts its base wait.
+                let deadline = previous.deadline.min(deadline);
+                WaitingElection {
+                    deadline,
+                    ..previous
+                }
             }
-            old => {
-                wait.answers = old.map(|it| it.answers).unwrap_or_default();
-                self.unchecked.push_back(deferred.key);
+            previous => {
+                self.check_queue.push_back(deferred.key);
+                WaitingElection {
+                    leader_epoch: deferred.leader_epoch,
+                    choice: deferred.choice,
+                    deadline,
+                    base_wait_ms: comparator.base_wait_ms,
+                    is_requested: false,
+                    denied_at: None,
+                    answers: previous
+                        .map(|previous| previous.answers)
+                        .unwrap_or_default(),
+                }
             }
+        };
+
+        if let Some(client_deadline) = deferred.requested_by {
+            election.is_requested = true;
+            election.deadline = election.deadline.min(client_deadline);
         }
-        if let Some(deadline) = deferred.requested_by {
-            (wait.is_requested, wait.deadline) = (true, wait.deadline.min(deadline));
-        }
-        self.waits.insert(deferred.key, wait);
+        self.waiting.insert(deferred.key, election);
     }
 
-    /// An answer counts only while the broker's registration and the leader epoch are the same.
-    pub(crate) fn answered(&mut self, view: &View<'_>, answer: &LogAnswer) {
-        let (query, now) = (&answer.query, view.now.instant);
-        let Some(broker) = view
-            .image
-            .broker(query.broker)
-            .filter(|it| it.epoch == query.epoch)
-        else {
+    /// Records a broker's answer, and schedules a check of the elections that it concerns. The
+    /// answer is ignored where the broker epoch or a leader epoch has changed since the query.
+    pub(crate) fn on_answer(&mut self, view: &View<'_>, answer: &LogAnswer) {
+        let query = &answer.query;
+        let now = view.now.instant;
+        let broker = view.image.broker(query.broker);
+        let Some(broker) = broker.filter(|broker| broker.epoch == query.epoch) else {
             return;
         };
+
         if query.wanted != Wanted::Extents {
-            return self.access.sampled(view, broker, answer);
+            self.access.on_monitor_answer(view, broker, answer);
+            return;
         }
-        self.access.answered(view, broker, answer);
-        let rejections = &mut Arc::make_mut(&mut self.known).rejections;
+        self.access.on_comparison_answer(view, broker, answer);
+
+        let refused_in_epoch = &mut Arc::make_mut(&mut self.history).refused_in_epoch;
         match &answer.ends {
-            Ok(_) => drop(rejections.remove(&broker.id)),
+            Ok(_) => {
+                refused_in_epoch.remove(&broker.id);
+            }
+            // No election waits for this broker any longer, so some may be able to end now.
             Err(failure) if failure.is_refusal() => {
-                rejections.insert(broker.id, broker.epoch);
-                self.next_sweep = now;
+                refused_in_epoch.insert(broker.id, broker.epoch);
+                self.next_sweep_at = now;
             }
             Err(_) => {}
         }
-        for (partition, end) in query.partitions.iter().zip(answer.ends.iter().flatten()) {
+
+        for (partition, result) in query.partitions.iter().zip(answer.ends.iter().flatten()) {
             let key = PartitionKey::new(partition.topic_id, partition.index);
-            let wait = self.waits.get_mut(&key);
-            match (
-                wait.filter(|it| it.leader_epoch == partition.leader_epoch),
-                end,
-            ) {
-                (Some(wait), Ok(log)) => wait.add_answer(broker, log.clone()),
-                (Some(wait), Err(NoLogEnd::Denied)) => wait.denied_at = Some(now),
-                _ => continue,
+            let Some(election) = self.waiting.get_mut(&key) else {
+                continue;
+            };
+            if election.leader_epoch != partition.leader_epoch {
+                continue;
             }
-            self.unchecked.push_back(key);
+
+            match result {
+                Ok(log) => election.record_answer(broker, log.clone()),
+                Err(NoLogEnd::Denied) => election.denied_at = Some(now),
+                Err(_) => continue,
+            }
+            self.check_queue.push_back(key);
         }
-        self.send_queries(view);
+        self.queue_queries(view);
     }
 
-    /// Checks a slice of the waits. While the controller `has_requests`, those write their own
-    /// elections, so that the audit log names the client.
+    /// Checks the next batch of waiting elections, and adds the records of those that end to
+    /// `draft`. With `has_pending_requests`, requested elections are left to their ElectLeaders
+    /// requests.
     pub(in crate::controller) fn step(
         &mut self,
-        comparator: &Comparator<'_>,
-        has_requests: bool,
-        records: &mut DecisionDraft<'_>,
+        comparator: &LogComparator<'_>,
+        has_pending_requests: bool,
+        draft: &mut DecisionDraft<'_>,
     ) {
         let view = comparator.view;
-        if self.unchecked.is_empty() {
-            self.unchecked = self.waits.keys().copied().collect();
-            self.examples.retain(|_, key| self.waits.contains_key(key));
-            self.awaited.retain(|_, key| self.waits.contains_key(key));
-            self.next_sweep = Instant::NEVER;
+
+        // With an empty queue, this step is due because the next sweep begins.
+        if self.check_queue.is_empty() {
+            self.check_queue = self.waiting.keys().copied().collect();
+            self.example_partitions
+                .retain(|_, key| self.waiting.contains_key(key));
+            self.awaited_by
+                .retain(|_, key| self.waiting.contains_key(key));
+            self.next_sweep_at = Instant::NEVER;
         }
+
         for _ in 0..view.settings.slice {
-            let Some(key) = self.unchecked.pop_front() else {
+            let Some(key) = self.check_queue.pop_front() else {
                 break;
             };
-            let is_left = has_requests && self.is_requested(key, Instant::NEVER);
-            self.check(comparator, key, !is_left, records);
+            let writer = if has_pending_requests && self.has_requested_election(key, Instant::NEVER)
+            {
+                ElectionWriter::PendingRequest
+            } else {
+                ElectionWriter::Caller
+            };
+            self.advance_election(comparator, key, writer, draft);
         }
-        if self.unchecked.is_empty() && !self.waits.is_empty() {
-            let pause_ms = SWEEP_MS + (self.waits.len() / WAITS_PER_MS) as u64;
-            self.next_sweep = self.next_sweep.min(view.now.instant.plus_ms(pause_ms));
+
+        if self.check_queue.is_empty() && !self.waiting.is_empty() {
+            let interval_ms =
+                SWEEP_INTERVAL_MS + (self.waiting.len() / ELECTIONS_PER_EXTRA_MS) as u64;
+            self.next_sweep_at = self
+                .next_sweep_at
+                .min(view.now.instant.plus_ms(interval_ms));
         }
-        self.send_queries(view);
+        self.queue_queries(view);
     }
 
-    /// Whether the partition waits for a requested election that ends by this time.
-    pub(in crate::controller) fn is_requested(&self, key: PartitionKey, end: Instant) -> bool {
-        let wait = self.waits.get(&key);
-        wait.is_some_and(|it| it.is_requested && it.deadline <= end)
-    }
-
-    /// Notes the answers that a wait lacks. If the wait is over and `may_end`, adds its records.
-    pub(in crate::controller) fn check(
-        &mut self,
-        comparator: &Comparator<'_>,
+    /// Whether the partition has a waiting election that a client has requested, and whose deadline
+    /// is no later than `latest_deadline`.
+    pub(in crate::controller) fn has_requested_election(
+        &self,
         key: PartitionKey,
-        may_end: bool,
-        records: &mut DecisionDraft<'_>,
+        latest_deadline: Instant,
+    ) -> bool {
+        self.waiting
+            .get(&key)
+            .is_some_and(|election| election.is_requested && election.deadline <= latest_deadline)
+    }
+
+    /// Checks the waiting election of one partition. If it lacks answers, plans their queries. If
+    /// it can end, and `writer` is the caller, adds its records to `draft` and forgets it.
+    pub(in crate::controller) fn advance_election(
+        &mut self,
+        comparator: &LogComparator<'_>,
+        key: PartitionKey,
+        writer: ElectionWriter,
+        draft: &mut DecisionDraft<'_>,
     ) {
         let view = comparator.view;
-        let Some(wait) = self.waits.get_mut(&key) else {
+        let Some(election) = self.waiting.get_mut(&key) else {
             return;
         };
-        let found = view.image.find(key);
-        let Some(found) = found.filter(|found| found.state.leader() < 0) else {
-            return drop(self.waits.remove(&key));
+        let Some(found) = view
+            .image
+            .find(key)
+            .filter(|found| found.state.leader() < 0)
+        else {
+            // The partition was deleted, or has got a leader in another way.
+            self.waiting.remove(&key);
+            return;
         };
-        let is_valid = comparator.update(found, wait);
-        let copies = comparator.copies(&self.known, &self.access, found, wait);
-        let copies = copies.filter(|_| is_valid);
-        match copies.map(|copies| (Comparator::verdict(wait, &copies), copies)) {
-            Some((Verdict::Wait(missing), _)) => {
-                let is_on_hold = wait.deadline == Instant::NEVER;
-                for missing in missing {
+
+        let candidates = match comparator.refresh_deadline(found, election) {
+            WaitValidity::Valid => {
+                comparator.candidates(&self.history, &self.access, found, election)
+            }
+            WaitValidity::MustStartOver => None,
+        };
+        let evaluated = candidates
+            .map(|candidates| (LogComparator::verdict(election, &candidates), candidates));
+
+        match evaluated {
+            Some((ComparisonVerdict::Wait(missing_answers), _)) => {
+                for missing in missing_answers {
                     let id = NodeId(missing.broker);
-                    if let Some(broker) = view.image.broker(id).filter(|_| missing.can_answer) {
-                        self.access.want(broker, key, missing.question);
+                    if missing.can_answer
+                        && let Some(broker) = view.image.broker(id)
+                    {
+                        self.access.add_to_next_query(broker, key, missing.question);
                     }
-                    self.awaited.extend((!is_on_hold).then_some((id, key)));
+                    if !election.is_on_hold() {
+                        self.awaited_by.insert(id, key);
+                    }
                 }
-                if wait.deadline > view.now.instant {
-                    self.next_sweep = self.next_sweep.min(wait.deadline);
+
+                if election.deadline > view.now.instant {
+                    self.next_sweep_at = self.next_sweep_at.min(election.deadline);
                 }
-                self.examples
-                    .insert((NodeId(wait.choice.broker), is_on_hold), key);
+                self.example_partitions
+                    .insert(ElectionGroup::containing(election), key);
                 return;
             }
-            _ if !may_end => return,
-            Some((Verdict::Void, _)) | None => records.add_election(comparator.start_over(found)),
-            Some((verdict, copies)) => {
-                self.tally.compared += 1;
-                self.tally.incomplete += u64::from(copies.all().any(|one| one.log.is_none()));
-                for replica in copies.all() {
-                    self.access.concluded(view, NodeId(replica.broker), key);
-                }
+            _ if writer == ElectionWriter::PendingRequest => return,
+            Some((ComparisonVerdict::StartOver, _)) | None => {
+                draft.add_election(comparator.fresh_election(found));
+            }
+            Some((verdict, candidates)) => {
                 let (leader, proof) = match verdict {
-                    Verdict::Overrule(leader, proof) => (leader, Some(proof)),
-                    _ => (copies.choice.broker, None),
+                    ComparisonVerdict::ElectRival { broker, proof } => (broker, Some(proof)),
+                    _ => (candidates.choice.broker, None),
                 };
-                self.tally.overruled += u64::from(proof.is_some());
-                if let Some(election) = comparator.elect(found, leader) {
-                    let ending = ending::record(found, &copies, wait.choice.claim, leader, proof);
-                    records.extend([ending, election]);
+
+                let is_incomplete = candidates.all().any(|replica| replica.log.is_none());
+                self.counts.compared += 1;
+                self.counts.incomplete += u64::from(is_incomplete);
+                self.counts.overruled += u64::from(proof.is_some());
+                for replica in candidates.all() {
+                    self.access
+                        .on_election_concluded(view, NodeId(replica.broker), key);
+                }
+
+                if let Some(leader_change) = comparator.election_record(found, leader) {
+                    let claim = election.choice.claim;
+                    let evidence = report_comparison(found, &candidates, claim, leader, proof);
+                    draft.extend([evidence, leader_change]);
                 }
             }
         }
-        self.waits.remove(&key);
+        self.waiting.remove(&key);
     }
 
-    fn send_queries(&mut self, view: &View<'_>) {
-        self.access.send(view, |broker, key| {
-            let wait = self.waits.get(&key)?;
-            let can_query = self.known.can_query(view.settings, broker);
-            can_query.then(|| wait.answer_of(broker))
-        });
+    /// Turns the planned questions of the elections that still wait into outgoing queries.
+    fn queue_queries(&mut self, view: &View<'_>) {
+        self.access
+            .queue_queries(view, |broker, key| match self.waiting.get(&key) {
+                Some(election) if self.history.can_query(view.settings, broker) => election
+                    .answer_of(broker)
+                    .map_or(AnswerState::Unanswered, AnswerState::Answered),
+                _ => AnswerState::NotNeeded,
+            });
     }
 
-    /// The brokers for which an election waits at this moment.
-    fn awaited(&self, comparator: &Comparator<'_>) -> impl Iterator<Item = NodeId> {
-        self.awaited.iter().filter_map(move |(id, key)| {
-            let (found, wait) = (comparator.view.image.find(*key)?, self.waits.get(key)?);
-            let copies = comparator.copies(&self.known, &self.access, found, wait)?;
-            let Verdict::Wait(missing) = Comparator::verdict(wait, &copies) else {
+    /// The brokers for whose answers an election is waiting at this moment.
+    fn awaited_brokers(&self, comparator: &LogComparator<'_>) -> impl Iterator<Item = NodeId> {
+        self.awaited_by.iter().filter_map(move |(id, key)| {
+            let found = comparator.view.image.find(*key)?;
+            let election = self.waiting.get(key)?;
+            let candidates = comparator.candidates(&self.history, &self.access, found, election)?;
+            let ComparisonVerdict::Wait(missing) = LogComparator::verdict(election, &candidates)
+            else {
                 return None;
             };
-            missing.iter().any(|one| one.broker == id.0).then_some(*id)
+            missing
+                .iter()
+                .any(|answer| answer.broker == id.0)
+                .then_some(*id)
         })
     }
 
-    /// The numbers of some waiting partitions, the brokers for which they wait, and the brokers
-    /// that cannot be queried.
+    /// The notes for `kraftd status`: the log offsets of some waiting partitions, the brokers whose
+    /// answers are awaited, and the brokers that we cannot query.
     pub(in crate::controller) fn notes(
         &self,
-        comparator: &Comparator<'_>,
+        comparator: &LogComparator<'_>,
     ) -> impl Iterator<Item = BrokerNote> {
         let view = comparator.view;
-        let waits = self
-            .examples
+
+        let examples = self
+            .example_partitions
             .iter()
-            .filter_map(move |(&(broker, is_on_hold), key)| {
-                let (found, wait) = (view.image.find(*key)?, self.waits.get(key)?);
-                let copies = comparator.copies(&self.known, &self.access, found, wait)?;
-                let is_current =
-                    (wait.choice.broker, wait.deadline == Instant::NEVER) == (broker.0, is_on_hold);
-                is_current.then(|| BrokerNote {
-                    broker,
+            .filter_map(move |(group, key)| {
+                let found = view.image.find(*key)?;
+                let election = self.waiting.get(key)?;
+                let candidates =
+                    comparator.candidates(&self.history, &self.access, found, election)?;
+                let is_still_in_group = ElectionGroup::containing(election) == *group;
+                is_still_in_group.then(|| BrokerNote {
+                    broker: group.kafka_choice,
                     note: Note::Comparison {
-                        is_on_hold,
+                        is_on_hold: group.is_on_hold,
                         topic: found.topic.name().to_owned(),
                         index: found.index,
-                        numbers: copies.to_string(),
+                        numbers: candidates.to_string(),
                     },
                 })
             });
-        let brokers = view.image.brokers().values();
+
+        let awaited = self
+            .awaited_brokers(comparator)
+            .map(|id| BrokerNote::plain(id, NoteKind::Awaited, ""));
+
         let sends_queries = SafeguardPolicy::of(view).sends_queries();
-        let obstacles = brokers
+        let access_problems = view
+            .image
+            .brokers()
+            .values()
             .filter(move |broker| broker.is_active() && sends_queries)
-            .filter_map(move |it| {
-                let (kind, sentence) = self.access.obstacle(view, it)?;
-                Some(BrokerNote::plain(it.id, kind, sentence))
+            .filter_map(move |broker| {
+                let (kind, text) = self.access.access_problem(view, broker)?;
+                Some(BrokerNote::plain(broker.id, kind, text))
             });
-        let awaited = self.awaited(comparator).take(AWAITED_MAX);
-        let awaited = awaited.map(|id| BrokerNote::plain(id, NoteKind::Awaited, ""));
-        waits
-            .take(NOTES_MAX)
-            .chain(awaited)
-            .chain(obstacles.take(NOTES_MAX))
+
+        examples
+            .take(TEXT_NOTES_MAX)
+            .chain(awaited.take(AWAITED_NOTES_MAX))
+            .chain(access_problems.take(TEXT_NOTES_MAX))
     }
 }

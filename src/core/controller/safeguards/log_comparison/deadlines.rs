@@ -1,102 +1,132 @@
-//! For which replicas a doubtful election still waits.
+//! Decides for which replicas a deferred election still waits.
 //!
 //! | the broker of a replica, Kafka's choice included | the election waits for it |
 //! |---|---|
 //! | is down, has lost the directory, or is known as unreachable | not at all |
-//! | has been unfenced for over a minute | 5 s, or 10 s after a partial answer |
-//! | was unfenced in the last minute | until it has answered, or that minute ends |
-//! | loads its logs | 5 s, and longer while no other rival runs |
+//! | has been unfenced for over a minute | 5 s (the *base wait*), or 10 s after a partial answer |
+//! | was unfenced in the last minute (is *warming up*) | until it answers, or that minute ends |
+//! | loads its logs | 5 s, and longer while no rival of Kafka's choice runs |
 //!
 //! The minute belongs to the broker, so all its partitions wait for its answer alike. No wait lasts
-//! longer than 5 minutes. With a value in `kraftd.election.compare.ms`, the election waits that
-//! long for every replica instead.
+//! longer than 5 minutes. If `kraftd.election.compare.ms` is set, this table does not apply, and
+//! the election waits that long for every replica.
 
-use super::wait::Wait;
+use super::waiting_election::WaitingElection;
 use crate::controller::View;
 use crate::controller::safeguards::broker_access::BrokerAccess;
 use crate::image::{Broker, FoundPartition};
 use crate::types::{Instant, NodeId};
 
-/// In multiples of the usual wait of 5 s: the time for a cold broker's logins and first answers,
-/// and the longest wait.
-const COLD_WAITS: u64 = 12;
-const WAITS_MAX: u64 = 60;
+/// The time that a newly unfenced broker gets for authentication and its first answers, in
+/// multiples of the base wait of 5 s.
+const WARM_UP_BASE_WAITS: u64 = 12;
+/// The longest that any election waits, in multiples of the base wait of 5 s.
+const BASE_WAITS_MAX: u64 = 60;
 
-/// One wait, without a value in `kraftd.election.compare.ms`.
-pub(super) struct Deadlines<'a> {
+/// The deadlines of one waiting election for each of its replicas, as they apply while
+/// `kraftd.election.compare.ms` is not set.
+pub(super) struct ReplicaDeadlines<'a> {
     pub view: &'a View<'a>,
     pub access: &'a BrokerAccess,
     pub found: FoundPartition<'a>,
-    pub wait: &'a Wait,
-    pub wait_ms: u64,
-    /// A topic that allows unclean elections has chosen availability.
+    pub election: &'a WaitingElection,
+    pub base_wait_ms: u64,
+    /// Whether the topic allows unclean elections. It has then chosen availability, and gets no
+    /// extended wait.
     pub allows_unclean: bool,
 }
 
-impl Deadlines<'_> {
-    /// `can_lead`: the broker is active, and the replica is in one of its directories.
-    pub(super) fn awaits(&self, broker: &Broker, can_lead: bool) -> bool {
-        let (image, now) = (self.view.image, self.view.now.instant);
-        let is_early = now < self.wait.deadline;
-        let is_starting = self.access.is_starting(self.view, broker.id);
+impl ReplicaDeadlines<'_> {
+    /// Whether the election still waits for an answer of `broker`. `can_lead` says whether that
+    /// broker is active, and has the replica in one of its directories.
+    pub(super) fn is_awaited(&self, broker: &Broker, can_lead: bool) -> bool {
         if self.is_unreachable(broker) {
-            false
-        } else if can_lead && self.wait.answer_of(broker).is_some() {
-            is_early || self.has_time_for_proof()
+            return false;
+        }
+
+        let image = self.view.image;
+        let is_in_base_wait = self.view.now.instant < self.election.deadline;
+        let is_starting = self.access.is_starting(self.view, broker.id);
+
+        if can_lead && self.election.answer_of(broker).is_some() {
+            // The broker has answered once, but a proof can need follow-up questions.
+            is_in_base_wait || self.has_time_for_proof()
         } else if can_lead {
-            is_early || (self.may_last() && self.is_cold(broker))
+            is_in_base_wait || (self.may_extend_wait() && self.is_warming_up(broker))
         } else if image.has_online_replica(self.found.state, broker.id.0) {
-            is_starting && (is_early || (self.may_last() && !self.has_running_rival()))
+            // The broker is not active, but may be loading its logs.
+            is_starting
+                && (is_in_base_wait || (self.may_extend_wait() && !self.has_running_rival()))
         } else {
-            // Its new disk may be a copy, and so have more than the new disk of the choice.
-            is_early
+            // The broker has lost the replica's directory. But its new disk may be a copy, and so
+            // have more messages than the new disk of Kafka's choice.
+            is_in_base_wait
                 && (broker.is_active() || is_starting)
-                && image.is_blank(self.found, self.wait.choice.broker)
+                && image.is_blank(self.found, self.election.choice.broker)
         }
     }
 
-    /// The end of so many usual waits.
-    fn end_of(&self, waits: u64) -> Instant {
-        self.wait.deadline.plus_ms((waits - 1) * self.wait_ms)
+    /// The time at which the election will have waited for `count` base waits.
+    fn end_of_base_waits(&self, count: u64) -> Instant {
+        self.election
+            .deadline
+            .plus_ms((count - 1) * self.base_wait_ms)
     }
 
-    /// Whether the election may wait for cold and loading brokers.
-    fn may_last(&self) -> bool {
-        !self.wait.is_requested
+    /// Whether the election may wait beyond the base wait for brokers that warm up or load logs.
+    fn may_extend_wait(&self) -> bool {
+        !self.election.is_requested
             && !self.allows_unclean
-            && self.view.now.instant < self.end_of(WAITS_MAX)
+            && self.view.now.instant < self.end_of_base_waits(BASE_WAITS_MAX)
     }
 
-    fn is_cold(&self, broker: &Broker) -> bool {
-        let unfenced_at = self.access.run(broker.id).unfenced_at;
-        unfenced_at.is_some_and(|at| self.view.now.instant.since(at) < COLD_WAITS * self.wait_ms)
+    /// Whether `broker` was unfenced so recently that it may not be able to answer yet.
+    fn is_warming_up(&self, broker: &Broker) -> bool {
+        let warm_up_ms = WARM_UP_BASE_WAITS * self.base_wait_ms;
+        let unfenced_at = self.access.unfenced_period(broker.id).unfenced_at;
+        unfenced_at.is_some_and(|at| self.view.now.instant.since(at) < warm_up_ms)
     }
 
-    /// A cold broker can fail its queries for most of its minute, so only its last run counts.
+    /// Whether past queries show that the controller cannot reach `broker`, so waiting is useless.
     fn is_unreachable(&self, broker: &Broker) -> bool {
-        let run = self.access.run(broker.id);
+        let period = self.access.unfenced_period(broker.id);
         if broker.fenced {
-            run.is_mute
-        } else if self.is_cold(broker) {
-            run.was_mute
+            period.is_unresponsive
+        } else if self.is_warming_up(broker) {
+            // Queries can fail during most of a warm-up, so only the previous period counts.
+            period.was_unresponsive
         } else {
-            self.access.keeps_failing(self.view, broker)
+            self.access.is_failing_persistently(self.view, broker)
         }
     }
 
-    /// A proof needs facts from two brokers, so a warm one gets the time of a cold one.
+    /// Whether the election may still wait for the answers to follow-up questions. A proof needs
+    /// facts from two brokers, so both get the longer time if one of them is warming up.
     fn has_time_for_proof(&self) -> bool {
-        let is_cold_party = |id: &i32| {
-            let broker = self.view.image.broker(NodeId(*id));
-            broker.is_some_and(|party| self.is_cold(party) && self.wait.answer_of(party).is_some())
+        let is_in_second_wait =
+            !self.election.is_requested && self.view.now.instant < self.end_of_base_waits(2);
+        let has_answered_in_warm_up = |id: &i32| {
+            self.view.image.broker(NodeId(*id)).is_some_and(|broker| {
+                self.is_warming_up(broker) && self.election.answer_of(broker).is_some()
+            })
         };
-        (!self.wait.is_requested && self.view.now.instant < self.end_of(2))
-            || (self.may_last() && self.found.state.replicas().iter().any(is_cold_party))
+
+        is_in_second_wait
+            || (self.may_extend_wait()
+                && self
+                    .found
+                    .state
+                    .replicas()
+                    .iter()
+                    .any(has_answered_in_warm_up))
     }
 
+    /// Whether any replica other than Kafka's choice could lead now.
     fn has_running_rival(&self) -> bool {
-        let (partition, choice) = (self.found.state, self.wait.choice.broker);
-        let runs = |id: &i32| *id != choice && self.view.image.may_lead(partition, *id);
-        partition.replicas().iter().any(runs)
+        let partition = self.found.state;
+        let is_running_rival = |id: &i32| {
+            *id != self.election.choice.broker && self.view.image.may_lead(partition, *id)
+        };
+        partition.replicas().iter().any(is_running_rival)
     }
 }

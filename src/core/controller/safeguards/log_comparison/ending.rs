@@ -1,6 +1,6 @@
-//! The record and the log lines that say how a comparison has ended.
+//! Documents how a log comparison has ended: in a metadata record, and in the controller's log.
 
-use super::verdict::{Copies, Replica};
+use super::verdict::{CandidateReplica, ElectionCandidates};
 use crate::controller::partitions::election::Claim;
 use crate::image::FoundPartition;
 use crate::records::VersionedRecord;
@@ -8,108 +8,138 @@ use crate::records::comparison::{Compared, Comparison, Doubt, Standing};
 use crate::records::rescue::{Candidate, Rescue};
 use crate::types::proof::{Proof, prove};
 
-/// The record that precedes the election of `leader`. Kafka's choice needs no `proof`.
-pub(super) fn record(
+/// Logs a rescue or a possible loss of messages, and returns the record of the comparison, which
+/// precedes the election of `leader`. `proof` is `None` if `leader` is Kafka's choice.
+pub(super) fn report_comparison(
     found: FoundPartition<'_>,
-    copies: &Copies<'_>,
+    candidates: &ElectionCandidates<'_>,
     claim: Claim,
     leader: i32,
     proof: Option<Proof>,
 ) -> VersionedRecord {
-    let elected = copies.all().find(|replica| replica.broker == leader);
+    let elected = candidates.all().find(|replica| replica.broker == leader);
     let elected = elected.expect("the leader is a replica");
-    let replicas = copies.all().map(|replica| Compared {
+
+    let registered = candidates.all().map(|replica| Compared {
         broker: replica.broker,
         end: replica.log.map(|log| log.end),
-        standing: standing(replica, elected, &copies.choice, claim == Claim::First),
+        standing: classify_replica(replica, elected, &candidates.choice, claim),
     });
-    let is_unregistered = |id: &&i32| copies.all().all(|replica| replica.broker != **id);
-    let unregistered = found.state.replicas().iter().filter(is_unregistered);
-    let unregistered = unregistered.map(|&broker| Compared {
-        broker,
-        end: None,
-        standing: Standing::Down,
-    });
+    let unregistered = found
+        .state
+        .replicas()
+        .iter()
+        .filter(|id| candidates.all().all(|replica| replica.broker != **id))
+        .map(|&broker| Compared {
+            broker,
+            end: None,
+            standing: Standing::Down,
+        });
     let comparison = Comparison {
         topic_id: found.topic.id(),
         partition: found.index.0,
         leader,
-        replicas: replicas.chain(unregistered).collect(),
+        replicas: registered.chain(unregistered).collect(),
     };
-    // One missing broker would cause a line for each of its partitions.
+
+    // A broker that is down gets no warning, because there would be one for each of its partitions.
     if let Some(doubt) = comparison.doubt().filter(|doubt| *doubt != Doubt::Down) {
-        let (name, index) = (found.topic.name(), found.index);
-        let role = proof.map_or("Kafka's choice", |_| "broker");
+        let name = found.topic.name();
+        let index = found.index;
+        let role = if proof.is_some() {
+            "broker"
+        } else {
+            "Kafka's choice"
+        };
         tracing::warn!(
-            "Electing {role} {leader} for {name}-{index}, although {}: {copies}",
+            "Electing {role} {leader} for {name}-{index}, although {}: {candidates}",
             doubt.clause()
         );
     }
-    let rescue = proof.map(|proof| rescue(found, copies, claim, leader, proof));
-    comparison.record(rescue.as_ref()).at(0)
+
+    let Some(proof) = proof else {
+        return comparison.record(None).at(0);
+    };
+    let rescue = report_rescue(found, candidates, claim, leader, proof);
+    comparison.record(Some(&rescue)).at(0)
 }
 
-fn standing(
-    replica: &Replica<'_>,
-    leader: &Replica<'_>,
-    choice: &Replica<'_>,
-    is_unclean: bool,
+/// Classifies what the comparison has shown about `replica`, relative to the elected `leader` and
+/// to Kafka's `choice`. `kraftd status` derives from this whether messages may have been lost.
+fn classify_replica(
+    replica: &CandidateReplica<'_>,
+    leader: &CandidateReplica<'_>,
+    choice: &CandidateReplica<'_>,
+    claim: Claim,
 ) -> Standing {
     let Some(log) = replica.log else {
-        return match replica.can_lead {
-            true if replica.is_awaited => Standing::Skipped,
-            true => Standing::Silent,
-            false => Standing::Down,
+        return if !replica.can_lead {
+            Standing::Down
+        } else if replica.is_awaited {
+            Standing::Skipped
+        } else {
+            Standing::Silent
         };
     };
-    // The proof of a rescue covers Kafka's choice.
-    let is_rival = ![leader.broker, choice.broker].contains(&replica.broker);
-    let (true, Some(elected), Some(chosen)) = (is_rival, leader.log, choice.log) else {
-        // Without a running rival, the election has not waited for the answer of the leader.
-        return match is_rival && !replica.can_lead {
-            true => Standing::Down,
-            false => Standing::Answered,
+
+    // After a rescue, the proof covers the log of Kafka's choice.
+    if replica.broker == leader.broker || replica.broker == choice.broker {
+        return Standing::Answered;
+    }
+
+    // Without a running rival, the election has not waited for the answer of the leader.
+    let Some((leader_log, choice_log)) = leader.log.zip(choice.log) else {
+        return if replica.can_lead {
+            Standing::Answered
+        } else {
+            Standing::Down
         };
     };
-    let has_more = log.end > elected.end || log.seems_newer_than(elected);
-    let proof = prove(log, chosen, is_unclean);
+
+    let is_unclean = claim == Claim::First;
+    let has_more = log.end > leader_log.end || log.seems_newer_than(leader_log);
+    let proof = prove(log, choice_log, is_unclean);
     // In an unclean election, even a shorter log can have the newer messages.
-    let is_open = proof.is_err() && (has_more || is_unclean);
-    if !has_more && !is_open {
+    let has_open_questions = proof.is_err() && (has_more || is_unclean);
+
+    if !has_more && !has_open_questions {
         Standing::Answered
     } else if !replica.can_lead && proof != Ok(None) {
         Standing::Down
-    } else if is_open {
+    } else if has_open_questions {
         Standing::Unfinished
     } else {
         Standing::Unproven
     }
 }
 
-/// Logs an overruling, and returns its evidence.
-fn rescue(
-    FoundPartition { topic, index, .. }: FoundPartition<'_>,
-    copies: &Copies<'_>,
+/// Logs that `leader` is elected instead of Kafka's choice, and returns the evidence to record.
+fn report_rescue(
+    found: FoundPartition<'_>,
+    candidates: &ElectionCandidates<'_>,
     claim: Claim,
     leader: i32,
     proof: Proof,
 ) -> Rescue {
-    let (name, choice) = (topic.name(), copies.choice.broker);
+    let name = found.topic.name();
+    let index = found.index;
+    let choice = candidates.choice.broker;
     tracing::warn!(
-        "Electing broker {leader} instead of {choice} for {name}-{index} in a rescue: {copies}"
+        "Electing broker {leader} instead of {choice} for {name}-{index} in a rescue: {candidates}"
     );
-    let candidate = |broker| {
-        let is_own = |replica: &&Replica<'_>| replica.broker == broker;
-        let log = copies.all().find(is_own).and_then(|replica| replica.log);
+
+    let evidence_of = |broker| {
+        let replica = candidates.all().find(|replica| replica.broker == broker);
+        let log = replica.and_then(|replica| replica.log);
         let log = log.expect("a proof needs both answers").clone();
         Candidate { broker, log }
     };
     Rescue {
-        topic_id: topic.id(),
+        topic_id: found.topic.id(),
         partition: index.0,
         proof,
         is_unclean: claim != Claim::Member,
-        leader: candidate(leader),
-        choice: candidate(choice),
+        leader: evidence_of(leader),
+        choice: evidence_of(choice),
     }
 }

@@ -1,15 +1,28 @@
-//! A doubtful election compares the logs of the replicas first.
+//! Compares the replicas' logs before an election whose winner may lack committed messages.
 //!
-//! An election is doubtful if nothing proves that Java's choice has every committed message.
-//! `doubts` stops such an election in any change of a partition, which then has no leader.
-//! `comparisons` keeps it as a `wait` until its `deadlines`, `broker_access` queries the brokers,
-//! and `verdict` names the leader: Java's choice, unless another replica has a
-//! [proof](crate::types::proof). `ending` records how the comparison ended. No record marks a wait,
-//! so a new active controller starts each wait anew.
+//! Kafka elects without looking at the logs, and the other replicas then truncate theirs to match
+//! the leader. *Kafka's choice* is the replica that Kafka would elect; the others are its *rivals*.
+//! Kafka's choice may lack committed messages if the election is unclean, or if its broker has
+//! crashed or has a new log directory. Such an election takes these steps:
 //!
-//! Known limits:
+//! 1. `gate` defers the election, in whatever change of the partition it occurs. The partition has
+//!    no leader meanwhile.
+//! 2. `comparisons` keeps it as a `waiting_election`, and has `broker_access` query the replicas.
+//!    `deadlines` limits how long it waits for each of them.
+//! 3. `verdict` names the leader: Kafka's choice, unless a rival has a
+//!    [proof](crate::types::proof) that its log is better. Electing a rival is called a *rescue*.
+//! 4. `comparator` builds the record of the election, and `ending` a record of the evidence.
 //!
-//! * They read offsets and epochs, not the messages. Damage in the middle of a log stays invisible.
+//! An election is *on hold* if Kafka's choice is on a replaced disk (see `replaced_disks`). It then
+//! has no deadline. It takes place if the comparison shows the new disk to be a complete copy, or
+//! after the hold has ended.
+//!
+//! No record marks a waiting election, so a new active controller starts each wait anew.
+//!
+//! # Known limits
+//!
+//! * The proofs read offsets and epochs, not messages. Damage in the middle of a log stays
+//!   invisible.
 //! * The controller's clock decides which messages have expired. In a tiered topic, none has.
 //! * kraftd trusts a broker that stopped cleanly and kept its directory id, even if it has lost
 //!   files.
@@ -22,12 +35,12 @@
 pub(super) mod comparator;
 mod comparisons;
 mod deadlines;
-pub(super) mod doubts;
 mod ending;
+pub(super) mod gate;
 #[cfg(test)]
 mod tests;
 mod verdict;
-mod wait;
+mod waiting_election;
 
 pub use comparisons::ComparisonCounts;
-pub(super) use comparisons::Comparisons;
+pub(super) use comparisons::{ElectionWriter, LogComparisons};

@@ -1,131 +1,183 @@
-//! The result of one comparison, from what is known of the replicas.
+//! Derives the result of one log comparison from what the replicas have answered so far.
 
+use crate::controller::partitions::election::Claim;
 use crate::types::log_end::{LogEnd, Question};
 use crate::types::proof::{Proof, prove};
 
-/// A replica on a registered broker.
+/// A replica on a registered broker, with what a waiting election knows of it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Replica<'a> {
+pub(super) struct CandidateReplica<'a> {
     pub broker: i32,
-    /// The broker is active, and the replica is in one of its directories.
+    /// Whether the broker is active, and has the replica in one of its directories.
     pub can_lead: bool,
-    /// The election may still wait for an answer of the broker.
+    /// Whether the election may still wait for an answer of this broker.
     pub is_awaited: bool,
+    /// What the broker has answered about its log, if anything.
     pub log: Option<&'a LogEnd>,
 }
 
-/// What a broker has yet to answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Missing {
-    pub broker: i32,
-    /// Otherwise the broker must start first.
-    pub can_answer: bool,
-    /// Without a question, the start and the end of the log.
-    pub question: Option<Question>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
-    Wait(Vec<Missing>),
-    /// Java's choice leads.
-    Confirm,
-    Overrule(i32, Proof),
-    /// Java's choice has stopped, and no other replica has a proof.
-    Void,
-}
-
-/// The replicas of one partition.
-pub(super) struct Copies<'a> {
-    /// Java's choice.
-    pub choice: Replica<'a>,
-    /// In the order in which they win a tie.
-    pub others: Vec<Replica<'a>>,
-}
-
-impl Replica<'_> {
-    const fn missing(&self, question: Option<Question>) -> Missing {
-        Missing {
+impl<'a> CandidateReplica<'a> {
+    const fn missing_answer(&self, question: Option<Question>) -> MissingAnswer {
+        MissingAnswer {
             broker: self.broker,
             can_answer: self.can_lead,
             question,
         }
     }
+
+    /// The broker's answer, if it has the details of the log and not only its offsets.
+    fn detailed_log(&self) -> Option<&'a LogEnd> {
+        self.log.filter(|log| log.details.is_some())
+    }
 }
 
-/// Among the replicas with a proof, the highest one leads.
-fn rank(log: &LogEnd) -> (Option<i32>, i64) {
+/// An answer that a comparison still needs from one broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct MissingAnswer {
+    pub broker: i32,
+    /// Whether the broker can be queried now. If not, it has to finish starting first.
+    pub can_answer: bool,
+    /// What to ask the broker. `None` asks only for the start and end offsets of its log.
+    pub question: Option<Question>,
+}
+
+/// What a waiting election does next, given the answers that it has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum ComparisonVerdict {
+    /// The election keeps waiting, and needs these answers.
+    Wait(Vec<MissingAnswer>),
+    /// The replica that Kafka would elect becomes the leader.
+    ElectKafkaChoice,
+    /// Another replica becomes the leader, because it has a proof of a better log.
+    ElectRival { broker: i32, proof: Proof },
+    /// Kafka's choice can no longer lead, and no rival has a proof, so the election starts over.
+    StartOver,
+}
+
+/// A replica that has proven its log to be better than that of Kafka's choice.
+#[derive(Clone, Copy)]
+struct ProvenRival<'a> {
+    broker: i32,
+    proof: Proof,
+    log: &'a LogEnd,
+}
+
+/// The replicas among which one waiting election chooses.
+pub(super) struct ElectionCandidates<'a> {
+    /// The replica that Kafka would elect.
+    pub choice: CandidateReplica<'a>,
+    /// The other replicas, in the order in which they win a tie.
+    pub rivals: Vec<CandidateReplica<'a>>,
+}
+
+/// The sort key by which the best of several rivals with a proof is found: the greatest one leads.
+fn epoch_and_end_offset(log: &LogEnd) -> (Option<i32>, i64) {
     (log.last_epoch(), log.end)
 }
 
-impl<'a> Copies<'a> {
-    pub(super) fn all(&self) -> impl Iterator<Item = &Replica<'a>> {
-        [&self.choice].into_iter().chain(&self.others)
+impl<'a> ElectionCandidates<'a> {
+    /// Kafka's choice, followed by its rivals.
+    pub(super) fn all(&self) -> impl Iterator<Item = &CandidateReplica<'a>> {
+        [&self.choice].into_iter().chain(&self.rivals)
     }
 
-    /// Java's choice is in a new directory. The old one may return, so no deadline applies, and no
-    /// other replica is elected.
-    pub(super) fn verdict_on_hold(&self) -> Verdict {
-        let detailed = |replica: &Replica<'a>| replica.log.filter(|log| log.details.is_some());
-        let is_covered = |other: &Replica<'a>| {
-            let both = detailed(other).zip(detailed(&self.choice));
-            both.is_some_and(|(other, own)| !other.seems_newer_than(own))
-        };
-        let silent = self
-            .all()
-            .filter(|one| one.is_awaited && detailed(one).is_none());
-        match self.choice.can_lead {
-            true if self.others.iter().all(is_covered) => Verdict::Confirm,
-            true => Verdict::Wait(Vec::from_iter(
-                silent.map(|replica| replica.missing(Some(Question::Details))),
-            )),
-            false => Verdict::Void,
+    /// The verdict while Kafka's choice is on a replaced disk: it leads only if all rivals have
+    /// answered, and none has a newer log. No rival is elected, because the old disk may return.
+    pub(super) fn verdict_on_hold(&self) -> ComparisonVerdict {
+        if !self.choice.can_lead {
+            return ComparisonVerdict::StartOver;
         }
+
+        let has_nothing_newer = |rival: &CandidateReplica<'a>| {
+            let logs = rival.detailed_log().zip(self.choice.detailed_log());
+            logs.is_some_and(|(rival_log, choice_log)| !rival_log.seems_newer_than(choice_log))
+        };
+        if self.rivals.iter().all(has_nothing_newer) {
+            return ComparisonVerdict::ElectKafkaChoice;
+        }
+
+        let missing = self
+            .all()
+            .filter(|replica| replica.is_awaited && replica.detailed_log().is_none())
+            .map(|replica| replica.missing_answer(Some(Question::Details)));
+        ComparisonVerdict::Wait(missing.collect())
     }
 
-    /// In an election that `is_unclean`, the choice is merely the first running replica.
-    pub(super) fn verdict(&self, is_unclean: bool) -> Verdict {
-        let (choice, mut missing) = (self.choice, None);
-        let mut best: Option<(i32, Proof, &LogEnd)> = None;
-        let rivals = self.others.iter();
-        for rival in rivals.filter(|rival| rival.can_lead || rival.is_awaited) {
-            let needs = match rival.log.zip(choice.log) {
-                None => [rival, &choice].map(|one| one.log.is_none().then_some((one, None))),
-                Some((log, own)) => match prove(log, own, is_unclean) {
-                    Err(open) => [(rival, open.rival), (&choice, open.choice)]
-                        .map(|(one, question)| question.map(|_| (one, question))),
-                    // The replica has stopped after its answer, and may return in time.
-                    Ok(Some(_)) if !rival.can_lead => [Some((rival, None)), None],
-                    Ok(Some(proof)) if best.is_none_or(|(.., old)| rank(log) > rank(old)) => {
-                        best = Some((rival.broker, proof, log));
-                        continue;
-                    }
-                    Ok(_) => continue,
-                },
-            };
-            let needs = needs.into_iter().flatten();
-            if needs.clone().all(|(one, _)| one.is_awaited) {
-                let questions = needs.map(|(one, question)| one.missing(question));
-                missing.get_or_insert_with(Vec::new).extend(questions);
+    /// The verdict for an election that is not on hold: Kafka's choice leads unless a rival has a
+    /// proof. `claim` is the reason for which Kafka would elect its choice.
+    pub(super) fn verdict(&self, claim: Claim) -> ComparisonVerdict {
+        let is_unclean = claim == Claim::First;
+        let choice = &self.choice;
+        let mut best: Option<ProvenRival<'_>> = None;
+        let mut missing = None;
+
+        for rival in self
+            .rivals
+            .iter()
+            .filter(|rival| rival.can_lead || rival.is_awaited)
+        {
+            // Either settle this rival, or find what it and Kafka's choice must still answer.
+            let needed =
+                match rival.log.zip(choice.log) {
+                    None => [rival, choice]
+                        .map(|replica| replica.log.is_none().then_some((replica, None))),
+                    Some((rival_log, choice_log)) => match prove(rival_log, choice_log, is_unclean)
+                    {
+                        Err(open) => [(rival, open.rival), (choice, open.choice)].map(
+                            |(replica, question)| question.is_some().then_some((replica, question)),
+                        ),
+                        Ok(None) => continue,
+                        // The rival has stopped after its answer, and may return in time.
+                        Ok(Some(_)) if !rival.can_lead => [Some((rival, None)), None],
+                        Ok(Some(proof)) => {
+                            let beats = |best: ProvenRival<'_>| {
+                                epoch_and_end_offset(rival_log) > epoch_and_end_offset(best.log)
+                            };
+                            if best.is_none_or(beats) {
+                                best = Some(ProvenRival {
+                                    broker: rival.broker,
+                                    proof,
+                                    log: rival_log,
+                                });
+                            }
+                            continue;
+                        }
+                    },
+                };
+
+            // Waiting for this rival is useful only if all the needed answers can still arrive.
+            let needed = needed.into_iter().flatten();
+            if needed.clone().all(|(replica, _)| replica.is_awaited) {
+                let answers = needed.map(|(replica, question)| replica.missing_answer(question));
+                missing.get_or_insert_with(Vec::new).extend(answers);
             }
         }
+
         match (best, missing) {
-            (None, _) if !choice.can_lead => Verdict::Void,
-            (_, Some(missing)) => Verdict::Wait(missing),
-            (Some((broker, proof, _)), None) => Verdict::Overrule(broker, proof),
-            (None, None) => Verdict::Confirm,
+            (None, _) if !choice.can_lead => ComparisonVerdict::StartOver,
+            (_, Some(missing)) => ComparisonVerdict::Wait(missing),
+            (Some(ProvenRival { broker, proof, .. }), None) => {
+                ComparisonVerdict::ElectRival { broker, proof }
+            }
+            (None, None) => ComparisonVerdict::ElectKafkaChoice,
         }
     }
 }
 
-impl std::fmt::Display for Copies<'_> {
+impl std::fmt::Display for ElectionCandidates<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let parts = self.all().map(|replica| match replica.log {
-            Some(log) if log.start > 0 => {
-                let (id, start) = (replica.broker, log.start);
-                format!("the log of broker {id} starts at offset {start} and {log}")
+        let parts = self.all().map(|replica| {
+            let id = replica.broker;
+            match replica.log {
+                Some(log) if log.start > 0 => {
+                    format!(
+                        "the log of broker {id} starts at offset {} and {log}",
+                        log.start
+                    )
+                }
+                Some(log) => format!("the log of broker {id} {log}"),
+                None => format!("broker {id} has not answered"),
             }
-            Some(log) => format!("the log of broker {} {log}", replica.broker),
-            None => format!("broker {} has not answered", replica.broker),
         });
         f.write_str(&Vec::from_iter(parts).join("; "))
     }

@@ -26,7 +26,8 @@ use crate::types::{Diagnosis, Illness, Instant, NodeId, PartitionId};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::controller) enum UnfenceDecision {
     Allow,
-    /// The broker is in quarantine, and has not applied the metadata up to its start.
+    /// The broker is in quarantine, and has yet to apply the metadata that existed when the
+    /// quarantine began.
     KeepFenced,
 }
 
@@ -45,7 +46,7 @@ pub(in crate::controller) struct SickBrokerStep {
     pub has_released_broker: bool,
 }
 
-/// What the controller remembers of a broker after its quarantine, in case that it falls sick
+/// What the controller remembers of a broker after its quarantine, in case it falls sick
 /// again.
 #[derive(Debug)]
 struct PastQuarantine {

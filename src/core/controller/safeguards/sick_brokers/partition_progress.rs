@@ -32,7 +32,8 @@ pub(super) struct FollowerStall {
     /// Whether the follower was in the ISR when the stall began.
     pub began_in_sync: bool,
     /// The metadata offset of a change of this partition during the stall. A broker cannot apply
-    /// that change while its fetcher hangs in a write, so reaching the offset proves a working disk.
+    /// that change while its fetcher hangs in a write, so reaching the offset proves a working
+    /// disk.
     pub disk_test_offset: Option<i64>,
 }
 

@@ -109,14 +109,17 @@ fn minute_begins_at_the_unfencing_and_ends_with_the_five_minutes() {
 fn broker_behind_a_firewall_counts_as_reachable_soon_after_its_repair() {
     let mut world = offline();
     world.topic("u", Uuid::from_u128(0x71), vec![partition(&[1], &[1], 1)]);
-    for (brokers, heartbeats, is_mute) in [(FAILING, 300, true), (answering, 9, false)] {
+    for (brokers, heartbeats, is_unresponsive) in [(FAILING, 300, true), (answering, 9, false)] {
         for _ in 0..heartbeats {
             world.now_ms += 2_000;
             world.ready(&[1]);
             world.advance(brokers);
         }
         let access = &world.soft.safeguards.comparisons.access;
-        assert_eq!(access.run(NodeId(1)).is_mute, is_mute);
+        assert_eq!(
+            access.unfenced_period(NodeId(1)).is_unresponsive,
+            is_unresponsive
+        );
     }
 }
 

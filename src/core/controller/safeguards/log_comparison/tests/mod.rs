@@ -102,7 +102,7 @@ impl World {
             .into_iter()
             .filter_map(brokers)
         {
-            self.rule(|view, soft| soft.safeguards.comparisons.answered(view, &answer));
+            self.rule(|view, soft| soft.safeguards.comparisons.on_answer(view, &answer));
         }
         while periodic::next_due(&self.soft).0 <= self.now_ms {
             let (before, is_requested) = (self.led_by(-1), self.soft.works.has_elections());
@@ -169,7 +169,11 @@ fn requested_election_responds_after_the_comparison_and_within_its_timeout() {
         assert_eq!(world.response(answering), [0; 5]);
         assert_eq!((world.led_by(2), world.now_ms), (5, end_ms));
         let mut tally = super::ComparisonCounts::default();
-        world.soft.safeguards.comparisons.add_tally_to(&mut tally);
+        world
+            .soft
+            .safeguards
+            .comparisons
+            .drain_counts_into(&mut tally);
         assert_eq!([tally.compared, tally.overruled, tally.incomplete], [5; 3]);
     }
 }

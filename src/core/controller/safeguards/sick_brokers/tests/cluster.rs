@@ -118,7 +118,7 @@ impl Cluster {
         let soft = &mut self.world.soft;
         for query in [
             soft.safeguards.comparisons.take_queries(),
-            soft.safeguards.sickness.take_queries(),
+            soft.safeguards.sick_brokers.take_queries(),
         ]
         .concat()
         {
@@ -130,7 +130,7 @@ impl Cluster {
                 .iter()
                 .for_each(|it| self.world.replay(it));
         }
-        let diagnoses = self.world.soft.safeguards.sickness.diagnoses().iter();
+        let diagnoses = self.world.soft.safeguards.sick_brokers.diagnoses().iter();
         self.verdicts
             .extend(diagnoses.map(|it| (it.broker.0, it.illness)));
     }
@@ -229,8 +229,8 @@ impl Cluster {
             .collect());
         let answer = LogAnswer { query, ends };
         self.world.rule(|view, soft| {
-            soft.safeguards.comparisons.answered(view, &answer);
-            soft.safeguards.sickness.on_answer(view, &answer);
+            soft.safeguards.comparisons.on_answer(view, &answer);
+            soft.safeguards.sick_brokers.on_answer(view, &answer);
         });
     }
 }

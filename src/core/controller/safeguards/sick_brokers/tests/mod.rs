@@ -48,7 +48,7 @@ fn report_names_the_broker_and_moves_nothing() {
                 .world
                 .soft
                 .safeguards
-                .sickness
+                .sick_brokers
                 .diagnoses()
                 .iter()
                 .map(|it| (it.broker.0, it.illness));
@@ -64,7 +64,7 @@ fn report_names_the_broker_and_moves_nothing() {
             );
             it.faults[1] = Fault::None;
             assert!(it.within(5, |it| {
-                it.world.soft.safeguards.sickness.diagnoses().is_empty()
+                it.world.soft.safeguards.sick_brokers.diagnoses().is_empty()
             }));
         }
     }
@@ -123,7 +123,7 @@ fn outdated_broker_is_not_fenced_for_a_topic_that_it_cannot_know() {
     assert!(it.world.rule(|view, soft| {
         let found = view.image.partition(id, PartitionId(0)).unwrap();
         soft.safeguards
-            .sickness
+            .sick_brokers
             .decide_isr_change(view, found, &[2, 3], 2)
             == IsrDecision::Allow
     }));
@@ -213,7 +213,7 @@ fn rejection_at_another_listener_keeps_the_login() {
             query.port += u16::from(is_other);
             soft.safeguards
                 .comparisons
-                .answered(view, &LogAnswer { query, ends });
+                .on_answer(view, &LogAnswer { query, ends });
             assert_eq!(
                 soft.safeguards
                     .comparisons

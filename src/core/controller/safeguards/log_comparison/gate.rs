@@ -1,0 +1,126 @@
+//! Decides which elections must wait for a log comparison. Every change of a partition is checked
+//! here.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::controller::Settings;
+use crate::controller::configs::topic::effective_value;
+use crate::controller::partitions::election::{Choice, Claim, UNCLEAN};
+use crate::controller::safeguards::SafeguardPolicy;
+use crate::controller::safeguards::broker_access::query_listener;
+use crate::image::{Broker, FoundPartition, Image, PartitionKey};
+use crate::types::{BrokerEpoch, Instant, NodeId};
+
+/// A kind of shutdown after which a broker's logs may have lost their last messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SuspectShutdown {
+    Unclean,
+    /// The broker registered with an earlier controller, so we do not know how it shut down.
+    Unknown,
+}
+
+/// What the controller remembers about brokers, beyond the metadata, to decide whether an election
+/// needs a log comparison and can have one.
+#[derive(Clone, Debug, Default)]
+pub(super) struct BrokerHistory {
+    /// The brokers that may have lost messages in a shutdown. Without ELR, the metadata does not
+    /// show this: it keeps such a broker as the last member of an ISR.
+    pub suspect_shutdowns: BTreeMap<NodeId, SuspectShutdown>,
+    /// For each broker that has refused the controller's credentials, the epoch in which it did.
+    pub refused_in_epoch: BTreeMap<NodeId, BrokerEpoch>,
+}
+
+impl BrokerHistory {
+    /// Whether `broker` has a listener for our queries, and has not refused us in its current
+    /// epoch.
+    pub(super) fn can_query(&self, settings: &Settings, broker: &Broker) -> bool {
+        self.refused_in_epoch.get(&broker.id) != Some(&broker.epoch)
+            && query_listener(settings, broker).is_some()
+    }
+}
+
+/// An election that a decision has left out of its records, so that the logs are compared first.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::controller) struct DeferredElection {
+    pub key: PartitionKey,
+    /// The leader epoch that the partition has once the decision's records are applied.
+    pub leader_epoch: i32,
+    /// The replica that Kafka would elect.
+    pub choice: Choice,
+    /// If a client has requested the election, the time by which that client needs the result.
+    pub requested_by: Option<Instant>,
+}
+
+impl DeferredElection {
+    pub(in crate::controller) fn new(found: FoundPartition<'_>, choice: Choice) -> Self {
+        // The decision removes the current leader, if any, which increases the leader epoch.
+        let loses_leader = found.state.leader() >= 0;
+        Self {
+            key: found.key(),
+            leader_epoch: found
+                .state
+                .leader_epoch()
+                .saturating_add(loses_leader.into()),
+            choice,
+            requested_by: None,
+        }
+    }
+}
+
+/// Tells for each election within one controller decision whether it waits for a log comparison.
+pub(in crate::controller) struct ComparisonGate<'a> {
+    pub(super) image: &'a Image,
+    pub(super) settings: &'a Settings,
+    pub(super) history: Arc<BrokerHistory>,
+}
+
+impl ComparisonGate<'_> {
+    /// Whether nothing proves that `choice`, one of `replicas`, has every committed message.
+    pub(in crate::controller) fn may_lack_committed_messages(
+        &self,
+        found: FoundPartition<'_>,
+        replicas: &[i32],
+        choice: Choice,
+    ) -> bool {
+        let partition = found.state;
+        let chosen = choice.broker;
+
+        // A replica outside of the ISR and the ELR has no guarantee at all. A member that takes
+        // over directly from a leader has all committed messages.
+        if choice.claim != Claim::Member {
+            return true;
+        }
+        if partition.leader() >= 0 {
+            return false;
+        }
+
+        let may_have_lost_tail = partition.isr().contains(&chosen)
+            && self.history.suspect_shutdowns.contains_key(&NodeId(chosen));
+        if may_have_lost_tail || self.image.is_blank(found, chosen) {
+            return true;
+        }
+
+        // With unclean elections, the Java controller would already have elected a running rival.
+        // So a member that returns later needs a proof too.
+        let has_running_rival = replicas
+            .iter()
+            .any(|id| *id != chosen && self.image.may_lead(partition, *id));
+        has_running_rival
+            && effective_value(self.image, self.settings, found.topic.name(), UNCLEAN)
+                .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    }
+
+    /// Whether log comparison is enabled, and at least two replicas of the partition can be
+    /// queried.
+    pub(in crate::controller) fn can_compare(&self, found: FoundPartition<'_>) -> bool {
+        let mut queryable = found
+            .state
+            .replicas()
+            .iter()
+            .filter_map(|id| self.image.broker(NodeId(*id)))
+            .filter(|broker| self.history.can_query(self.settings, broker));
+        queryable.nth(1).is_some()
+            && SafeguardPolicy::resolve(self.image, self.settings).compare_ms() > 0
+    }
+}

@@ -1,0 +1,58 @@
+//! The state of one election that waits for its replicas to report on their logs.
+
+use crate::controller::partitions::election::Choice;
+use crate::image::Broker;
+use crate::types::log_end::LogEnd;
+use crate::types::{BrokerEpoch, Instant, NodeId};
+
+/// What one broker has answered about its log of the partition, and in which broker epoch.
+#[derive(Debug)]
+pub(super) struct ReplicaAnswer {
+    broker: NodeId,
+    broker_epoch: BrokerEpoch,
+    log: LogEnd,
+}
+
+/// An election that is deferred until the logs of the partition's replicas have been compared.
+#[derive(Debug)]
+pub(super) struct WaitingElection {
+    /// The partition's leader epoch while it is leaderless. Any other epoch voids the comparison.
+    pub leader_epoch: i32,
+    /// The replica that Kafka would elect.
+    pub choice: Choice,
+    /// When the base wait for answers ends; `Instant::NEVER` while the election is on hold.
+    pub deadline: Instant,
+    /// The length of the base wait as of the last check, to notice when the operator raises it.
+    pub base_wait_ms: u64,
+    /// Whether a client has asked for this election with ElectLeaders, and awaits the result.
+    pub is_requested: bool,
+    /// When a broker last denied us a permission on the topic. All brokers have the same ACLs.
+    pub denied_at: Option<Instant>,
+    pub answers: Vec<ReplicaAnswer>,
+}
+
+impl WaitingElection {
+    /// Whether Kafka's choice is on a replaced disk, so that no deadline ends the wait.
+    pub(super) fn is_on_hold(&self) -> bool {
+        self.deadline == Instant::NEVER
+    }
+
+    /// What `broker` has answered in its current epoch. A restart can have changed its log.
+    pub(super) fn answer_of(&self, broker: &Broker) -> Option<&LogEnd> {
+        self.answers
+            .iter()
+            .find(|answer| answer.broker == broker.id && answer.broker_epoch == broker.epoch)
+            .map(|answer| &answer.log)
+    }
+
+    /// Stores the answer of `broker`, in place of any earlier one.
+    pub(super) fn record_answer(&mut self, broker: &Broker, log: LogEnd) {
+        self.answers.retain(|answer| answer.broker != broker.id);
+        self.answers.reserve_exact(1);
+        self.answers.push(ReplicaAnswer {
+            broker: broker.id,
+            broker_epoch: broker.epoch,
+            log,
+        });
+    }
+}

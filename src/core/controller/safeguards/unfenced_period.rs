@@ -1,0 +1,45 @@
+//! Remembers across a broker's restarts when it was unfenced, and whether it answers our queries.
+
+use crate::image::Broker;
+use crate::types::{BrokerEpoch, Instant};
+
+/// A broker counts as unreachable for the controller once its queries have failed for this long.
+pub(super) const UNREACHABLE_MS: u64 = 20_000;
+
+/// The period since a broker's latest unfencing. The log comparison uses it to decide whether the
+/// answer of a restarted broker is worth waiting for.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct UnfencedPeriod {
+    /// When the period began; `None` if an earlier controller unfenced the broker.
+    pub unfenced_at: Option<Instant>,
+    /// The last broker epoch in which the broker answered a query, even with a refusal.
+    answered_in_epoch: Option<BrokerEpoch>,
+    /// The broker's process has never answered, although it sent heartbeats while queries failed.
+    pub is_unresponsive: bool,
+    /// The broker was unresponsive in its previous unfenced period, and has not answered since.
+    pub was_unresponsive: bool,
+}
+
+impl UnfencedPeriod {
+    /// Begins the broker's next unfenced period.
+    pub(super) fn on_unfenced(&mut self, now: Instant) {
+        self.unfenced_at = Some(now);
+        self.was_unresponsive = std::mem::take(&mut self.is_unresponsive);
+    }
+
+    pub(super) const fn on_answer(&mut self, broker: &Broker) {
+        self.answered_in_epoch = Some(broker.epoch);
+        self.is_unresponsive = false;
+        self.was_unresponsive = false;
+    }
+
+    /// Records a heartbeat of an active broker whose queries keep failing. Failures alone do not
+    /// make a broker unresponsive, because one that has died fails its last queries too.
+    pub(super) fn on_heartbeat_while_failing(&mut self, broker: &Broker, now: Instant) {
+        let has_answered = self.answered_in_epoch == Some(broker.epoch);
+        let has_had_time = self
+            .unfenced_at
+            .is_none_or(|at| now.since(at) >= UNREACHABLE_MS);
+        self.is_unresponsive |= !has_answered && has_had_time;
+    }
+}
