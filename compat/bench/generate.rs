@@ -304,7 +304,7 @@ fn write_state(
 ) -> Result<()> {
     let state = QuorumState {
         loss: None,
-        split: None,
+        conflict: None,
         history_of: None,
         epoch: EPOCH,
         leader: None,

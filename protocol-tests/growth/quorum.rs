@@ -403,7 +403,7 @@ impl Quorum {
             high_watermark: i64::MAX,
             max_wait_ms: 500,
             max_bytes: 1 << 20,
-            is_reluctant: false,
+            declines_leadership: false,
         };
         let response = self.ask_raft(raft::Request::Fetch(fetch));
         assert!(response.payload_bytes() > 0, "{response:?}");

@@ -2,7 +2,7 @@
 
 use kraftd_core::disk::Command;
 use kraftd_core::raft::{Loss, QuorumState};
-use kraftd_core::types::split::{Reach, Split};
+use kraftd_core::types::conflict::{HaltScope, HistoryConflict};
 use kraftd_core::types::{NodeId, Offset, SplitMix, Timestamp, Token};
 
 use super::laws::segments;
@@ -11,15 +11,15 @@ use super::memory::Memory;
 use super::scripts::PAST;
 use super::state::{open_with, partition};
 
-fn frozen(seed: u64) -> (Memory, Split) {
+fn frozen(seed: u64) -> (Memory, HistoryConflict) {
     let mut life = Life::new(seed);
     for name in PAST.split(", ") {
         life.take(name).unwrap();
     }
     let vote = life.process.state.vote.clone();
-    let split = Split {
+    let split = HistoryConflict {
         kept: None,
-        reach: Reach::Quorum,
+        halt_scope: HaltScope::Quorum,
         epoch: vote.epoch,
         found: Timestamp(7),
         sides: [1, 2].map(NodeId),
@@ -27,7 +27,7 @@ fn frozen(seed: u64) -> (Memory, Split) {
     let (token, state) = (
         Token(0),
         QuorumState {
-            split: Some(split),
+            conflict: Some(split),
             ..vote
         },
     );
@@ -61,7 +61,7 @@ fn choice_of_a_history_is_finished_after_any_cut() {
                 let found = start(&disk);
                 let state = found.quorum_state.unwrap();
                 assert_eq!(
-                    (found.log_end, state.loss, state.split.unwrap().kept),
+                    (found.log_end, state.loss, state.conflict.unwrap().kept),
                     (Offset::ZERO, Some(Loss::VoteAndRecords), Some(NodeId(2)))
                 );
                 for old in segments(&before) {

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use kraftd_core::raft::{Loss, Mark};
+use kraftd_core::raft::{Loss, LossSeverity};
 use kraftd_core::types::Offset;
 
 use super::memory::Memory;
@@ -140,7 +140,7 @@ impl Damage {
                 Some(Loss::Records(epoch, end)) => {
                     (epoch, end) >= (intact.last_epoch(), intact.end())
                 }
-                other => Mark::from(other) == Mark::Lost,
+                other => LossSeverity::from(other) == LossSeverity::Lost,
             };
             law(is_admitted, "records are lost without a mark")?;
         }
@@ -156,7 +156,7 @@ impl Damage {
             "the vote is lost without a mark",
         )?;
         law(
-            Mark::from(loss) >= Mark::from(self.repaired.vote.loss),
+            LossSeverity::from(loss) >= LossSeverity::from(self.repaired.vote.loss),
             "a loss is forgotten",
         )?;
         law(

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use kraftd_core::disk::Command;
-use kraftd_core::raft::Mark;
+use kraftd_core::raft::LossSeverity;
 use kraftd_core::types::{OffsetAndEpoch, SplitMix, Timestamp};
 use kraftd_shell::storage::snapshot;
 use kraftd_shell::storage::store::Job;
@@ -288,7 +288,7 @@ impl Life {
             evidence: set_aside(&memory, &repaired),
             intact,
         };
-        let marks = [&damage.intact, &damage.repaired].map(|it| Mark::from(it.vote.loss));
+        let marks = [&damage.intact, &damage.repaired].map(|it| LossSeverity::from(it.vote.loss));
         let may_forget = path.ends_with("kraftd-vote") && !self.has_voted;
         law(
             may_forget || marks[1] >= marks[0],

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use kraftd_core::disk::{Command, Completion};
 use kraftd_core::raft::{Loss, QuorumState};
 use kraftd_core::records::batch::Batch;
-use kraftd_core::types::split::Choice;
+use kraftd_core::types::conflict::Choice;
 use kraftd_core::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, Timestamp, Token, Uuid};
 use kraftd_shell::storage::directory::{DirectoryOptions, Opened, PARTITION_DIR, open_store};
 use kraftd_shell::storage::format::FirstSnapshot;

@@ -28,7 +28,7 @@ pub(crate) fn outcome(kind: &str, args: &Args) -> Result<PeerResponse, CallFault
             error: error(args),
             hint: hint(args),
             granted: args.text("granted").is_some(),
-            own: None,
+            local_status: None,
         })),
         "begin" => PeerResponse::Response(Response::BeginQuorumEpoch(simple(args))),
         "end" => PeerResponse::Response(Response::EndQuorumEpoch(simple(args))),

@@ -52,7 +52,7 @@ fn quorum_state(text: &str, kraft_version: u16, voters: &[VoterNode]) -> QuorumS
             _ => Vec::new(),
         },
         kraft_version,
-        split: None,
+        conflict: None,
         history_of: None,
         loss: fields
             .get("lost")
@@ -143,7 +143,7 @@ fn request(command: &str, args: &Args) -> Option<Request> {
             high_watermark: args.number("hwm", i64::MAX),
             max_wait_ms: args.number("wait", 500),
             max_bytes: args.number("max", 1_048_576),
-            is_reluctant: false,
+            declines_leadership: false,
         }),
         "fetch-snapshot" => Request::FetchSnapshot(FetchSnapshotRequest {
             cluster_id: cluster(args),

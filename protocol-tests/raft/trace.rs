@@ -319,7 +319,7 @@ fn plain(output: &Output) -> String {
         Output::TwoLeaders { epoch, leaders } => {
             format!("stop: {} and {} lead epoch {epoch}", leaders[0], leaders[1])
         }
-        Output::OtherRun { voters } => format!("stop: {voters:?} have another run"),
+        Output::OtherRestore { voters } => format!("stop: {voters:?} have another run"),
         Output::OtherQuorum { member } => format!("stop: {member} has another quorum"),
         Output::MayStop => "may stop".to_owned(),
     }
@@ -357,7 +357,7 @@ pub(crate) fn input(input: &Input) -> String {
         Input::CaughtUp => "caught up".to_owned(),
         Input::AvoidLeading(is_on) => format!("avoid {is_on}"),
         Input::HasTopics => "has topics".to_owned(),
-        Input::Holders(holders) => format!("{} holders", holders.len()),
+        Input::BrokersWithReplicas(holders) => format!("{} holders", holders.len()),
         Input::Resign => "resign".to_owned(),
         Input::Shutdown => "shutdown".to_owned(),
     }
@@ -397,8 +397,8 @@ fn request(request: &Request) -> String {
             fetch.position,
             fetch.max_bytes
         ),
-        Request::Survey(_) => "survey".to_owned(),
-        Request::DescribeQuorum(_) | Request::DescribeOwnView => "describe".to_owned(),
+        Request::StatusQuery(_) => "survey".to_owned(),
+        Request::DescribeQuorum(_) | Request::DescribeLocalStatus => "describe".to_owned(),
         Request::AddVoter(add) => format!("add-voter {}", key(add.voter)),
         Request::RemoveVoter(remove) => format!("remove-voter {}", key(remove.voter)),
         Request::UpdateVoter(update) => format!(

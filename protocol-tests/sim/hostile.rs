@@ -112,7 +112,7 @@ fn fetch(
 ) -> Request {
     let replica = unknown_node(rng);
     Request::Fetch(FetchRequest {
-        is_reluctant: false,
+        declines_leadership: false,
         cluster_id,
         replica: match rng.below(4) {
             0 => ReplicaKey {

@@ -10,9 +10,9 @@ use kraftd_core::controller::Reply;
 use kraftd_core::disk::Command;
 use kraftd_core::node::{Answer, Effect};
 use kraftd_core::raft::{
-    LeaderHint, Loss, OwnView, PeerRequest, QuorumState, RaftError, Request, Response,
+    LeaderHint, LocalStatus, Loss, PeerRequest, QuorumState, RaftError, Request, Response,
 };
-use kraftd_core::types::split::Split;
+use kraftd_core::types::conflict::HistoryConflict;
 
 pub(crate) fn hash_effect(effect: &Effect, hash: &mut impl Hasher) {
     discriminant(effect).hash(hash);
@@ -49,13 +49,13 @@ fn hash_quorum_state(state: &QuorumState, hash: &mut impl Hasher) {
         (epoch, end).hash(hash);
     }
 
-    hash_conflict(state.split, hash);
+    hash_conflict(state.conflict, hash);
     state.history_of.hash(hash);
 }
 
-fn hash_conflict(conflict: Option<Split>, hash: &mut impl Hasher) {
+fn hash_conflict(conflict: Option<HistoryConflict>, hash: &mut impl Hasher) {
     if let Some(conflict) = conflict {
-        (conflict.kept, conflict.reach as u8).hash(hash);
+        (conflict.kept, conflict.halt_scope as u8).hash(hash);
         (conflict.epoch, conflict.found, conflict.sides).hash(hash);
     }
 }
@@ -64,14 +64,14 @@ fn hash_request(request: &Request, hash: &mut impl Hasher) {
     discriminant(request).hash(hash);
 
     match request {
-        Request::Vote(vote) | Request::Survey(vote) => {
+        Request::Vote(vote) | Request::StatusQuery(vote) => {
             (vote.candidate, vote.epoch, vote.pre_vote).hash(hash);
             (vote.last_epoch, vote.last_offset).hash(hash);
         }
         Request::Fetch(fetch) => {
             (fetch.replica, fetch.current_leader_epoch).hash(hash);
             (fetch.fetch_offset, fetch.last_fetched_epoch).hash(hash);
-            (fetch.max_wait_ms, fetch.is_reluctant).hash(hash);
+            (fetch.max_wait_ms, fetch.declines_leadership).hash(hash);
         }
         Request::BeginQuorumEpoch(begin) => begin.epoch.hash(hash),
         Request::EndQuorumEpoch(end) => (end.epoch, &end.preferred).hash(hash),
@@ -86,19 +86,19 @@ fn hash_response(response: &Response, hash: &mut impl Hasher) {
         Response::Vote(vote) => {
             hash_outcome(vote.error, &vote.hint, hash);
             vote.granted.hash(hash);
-            hash_status(vote.own.as_deref(), hash);
+            hash_status(vote.local_status.as_deref(), hash);
         }
         Response::BeginQuorumEpoch(response) | Response::EndQuorumEpoch(response) => {
             hash_outcome(response.error, &response.hint, hash);
             response.is_replicating.hash(hash);
-            hash_status(response.own.as_deref(), hash);
+            hash_status(response.local_status.as_deref(), hash);
         }
         Response::Fetch(fetch) => {
             hash_outcome(fetch.error, &fetch.hint, hash);
             (fetch.high_watermark, fetch.diverging, fetch.snapshot).hash(hash);
-            (fetch.leader.stays, fetch.leader.birth).hash(hash);
+            (fetch.leader.wants_to_stay, fetch.leader.epoch_start_time).hash(hash);
         }
-        Response::DescribeQuorum(quorum) => hash_status(quorum.own.as_deref(), hash),
+        Response::DescribeQuorum(quorum) => hash_status(quorum.local_status.as_deref(), hash),
         _ => {}
     }
 }
@@ -107,11 +107,16 @@ fn hash_outcome(error: RaftError, hint: &LeaderHint, hash: &mut impl Hasher) {
     (error.code() as i16, hint.leader, hint.epoch).hash(hash);
 }
 
-fn hash_status(status: Option<&OwnView>, hash: &mut impl Hasher) {
+fn hash_status(status: Option<&LocalStatus>, hash: &mut impl Hasher) {
     if let Some(status) = status {
-        (status.is_recovering, status.mark as u8, status.is_unproven).hash(hash);
-        (status.stamp, status.last_epoch, status.log_end).hash(hash);
-        (status.birth, status.notes.len()).hash(hash);
-        hash_conflict(status.split, hash);
+        (
+            status.is_recovering,
+            status.loss_severity as u8,
+            status.is_unproven,
+        )
+            .hash(hash);
+        (status.log_incarnation, status.last_epoch, status.log_end).hash(hash);
+        (status.epoch_start_time, status.notes.len()).hash(hash);
+        hash_conflict(status.conflict, hash);
     }
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use kraftd_core::raft::RecoveryOptions;
-use kraftd_core::types::split::Choice;
+use kraftd_core::types::conflict::Choice;
 use kraftd_shell::config::Finding;
 use kraftd_shell::config::log4j::Logging;
 

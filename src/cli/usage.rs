@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use kraftd_core::types::split::Choice;
+use kraftd_core::types::conflict::Choice;
 
 use super::report;
 use crate::observer::metadata::tree::distance;

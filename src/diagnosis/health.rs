@@ -267,7 +267,7 @@ pub fn why_not_ready(status: &Status, applied: Applied, now: Timestamp) -> Optio
     if let Some(ms) = status.disk_overdue_ms {
         return Some(slow_disk("this node", ms));
     }
-    if let Some(split) = status.split {
+    if let Some(split) = status.conflict {
         return Some(format!("{split}. `kraftd quorum` shows what to do."));
     }
     // A rolling restart must wait for it: the quorum has one voter less.

@@ -255,7 +255,7 @@ impl Core {
             match effect {
                 Effect::Reply { ticket, mut answer } => {
                     if let Answer::Raft(Response::DescribeQuorum(described)) = &mut answer
-                        && let Some(own) = &mut described.own
+                        && let Some(own) = &mut described.local_status
                     {
                         self.report();
                         own.report = status::report(&self.live);

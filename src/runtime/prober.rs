@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kraftd_core::node::{Reachability, Status};
-use kraftd_core::raft::{DescribeQuorumResponse, OwnView, RaftError};
+use kraftd_core::raft::{DescribeQuorumResponse, LocalStatus, RaftError};
 use kraftd_core::types::silence::VOTER_UNREACHABLE_MS;
 use kraftd_core::types::{ErrorCode, NodeId};
 use kraftd_shell::config::{Config, HostPort};
@@ -123,8 +123,8 @@ impl Prober {
         let at = Instant::now();
         match self.describe_quorum(id, &leader).await {
             Some(response) if response.error == RaftError::None => {
-                self.is_reported = response.own.is_some();
-                let view = response.own.as_deref();
+                self.is_reported = response.local_status.is_some();
+                let view = response.local_status.as_deref();
                 if let Some(found) = view.and_then(|it| reported(it, status.node_id)) {
                     self.set(found);
                 }
@@ -196,7 +196,7 @@ impl Prober {
 }
 
 /// What the view of the leader says about the node `own`; `None` if nothing yet.
-fn reported(view: &OwnView, own: NodeId) -> Option<Reachability> {
+fn reported(view: &LocalStatus, own: NodeId) -> Option<Reachability> {
     let voter = view.voters.iter().find(|it| it.key.id == own)?;
     let Some(silent_ms) = voter.silent_ms else {
         return Some(Reachability::Confirmed);

@@ -158,12 +158,18 @@ fn add_described(
     let is_recent = age_ms < DESCRIBED_MS_MAX;
     if status.leader.is_some() && is_recent && described.hint.epoch == status.epoch {
         status.add_progress(&described.voters, &described.observers);
-        status
-            .is_kraftd
-            .extend(status.leader.map(|id| (id, described.own.is_some())));
+        status.is_kraftd.extend(
+            status
+                .leader
+                .map(|id| (id, described.local_status.is_some())),
+        );
         status.leader_answer = Some(described.clone());
         status.reported_at = Some(Timestamp(status.at.0.saturating_sub_unsigned(age_ms)));
-        if let Some(own) = described.own.as_ref().filter(|_| !status.is_active) {
+        if let Some(own) = described
+            .local_status
+            .as_ref()
+            .filter(|_| !status.is_active)
+        {
             status.notes.clone_from(&own.notes);
             let others = own
                 .report

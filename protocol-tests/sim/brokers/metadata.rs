@@ -46,7 +46,7 @@ impl Metadata {
                 high_watermark: self.applied.0,
                 max_wait_ms: 500,
                 max_bytes: 1 << 20,
-                is_reluctant: false,
+                declines_leadership: false,
             }),
         }
     }

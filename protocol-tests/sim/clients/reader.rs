@@ -115,7 +115,7 @@ pub(crate) fn draw(rng: &mut SplitMix, raft: &Raft, disk: &Disk, ballots: Ballot
                 high_watermark: if end == last { i64::MAX } else { commit.min(0) },
                 max_wait_ms: pick(rng, &[0, 50, 50]),
                 max_bytes: pick(rng, &[1, 500, 2_000]),
-                is_reluctant: false,
+                declines_leadership: false,
             })
         }
     }

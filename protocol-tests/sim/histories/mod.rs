@@ -10,7 +10,7 @@ mod voters;
 
 use std::hash::Hasher;
 
-use kraftd_core::types::split::{Choice, Reach, Split};
+use kraftd_core::types::conflict::{Choice, HaltScope, HistoryConflict};
 use kraftd_core::types::{Epoch, Offset, majority};
 
 use self::stakes::Stakes;
@@ -108,9 +108,9 @@ impl Voters {
     /// That voter may be restarting, so its absence must not stop the quorum for good.
     fn needs_absent_voter(&self) -> bool {
         let rafts = || self.hosts.iter().filter_map(Host::raft);
-        let marks = Vec::from_iter(rafts().filter_map(|raft| raft.split()));
+        let marks = Vec::from_iter(rafts().filter_map(|raft| raft.conflict()));
         let needed = majority(self.hosts.len()) + marks.len();
-        marks.iter().all(|mark| mark.reach == Reach::Voter)
+        marks.iter().all(|mark| mark.halt_scope == HaltScope::Voter)
             && (rafts().count() + 1..=self.hosts.len()).contains(&needed)
     }
 
@@ -138,7 +138,9 @@ impl Voters {
             .max();
         self.until(what, |it| {
             let mut rafts = it.hosts.iter().filter_map(Host::raft);
-            rafts.all(|it| it.high_watermark() > end && it.loss().is_none() && it.split().is_none())
+            rafts.all(|it| {
+                it.high_watermark() > end && it.loss().is_none() && it.conflict().is_none()
+            })
         });
     }
 
@@ -158,14 +160,14 @@ impl Voters {
         self.wait(ms);
     }
 
-    fn common_mark(&self) -> Option<Split> {
+    fn common_mark(&self) -> Option<HistoryConflict> {
         let mut marks = self
             .hosts
             .iter()
             .filter_map(Host::raft)
-            .map(|it| it.split());
+            .map(|it| it.conflict());
         let first = marks.next()?;
-        first.filter(|own| own.reach == Reach::Quorum && marks.all(|it| it == first))
+        first.filter(|own| own.halt_scope == HaltScope::Quorum && marks.all(|it| it == first))
     }
 
     fn restart_with(&mut self, at: usize, choice: Choice) {

@@ -1,7 +1,7 @@
 //! What the brokers have in the two histories, and so whether a stop of the quorum saves anything.
 
 use kraftd_core::types::NodeId;
-use kraftd_core::types::split::Reach;
+use kraftd_core::types::conflict::HaltScope;
 
 use super::voters::Voters;
 use crate::brokers::FIRST;
@@ -101,21 +101,21 @@ impl Voters {
             leads(voters)
                 || voters
                     .old_reach()
-                    .is_some_and(|reach| reach != Reach::Undecided)
+                    .is_some_and(|reach| reach != HaltScope::Undecided)
         });
         self.lag_ms = 0;
         leads(self)
     }
 
-    fn old_reach(&self) -> Option<Reach> {
-        Some(self.hosts[0].raft()?.split()?.reach)
+    fn old_reach(&self) -> Option<HaltScope> {
+        Some(self.hosts[0].raft()?.conflict()?.halt_scope)
     }
 
     /// The decision must outlast restarts, also when the brokers are down by then.
     pub(super) fn go_on_without_the_old_voter(&mut self) {
         let history = self.law.histories[&1];
         law!(
-            self.old_reach() == Some(Reach::Voter),
+            self.old_reach() == Some(HaltScope::Voter),
             "the quorum stops, and saves nothing"
         );
         self.wait(1_000);
@@ -126,7 +126,7 @@ impl Voters {
             let end = rafts.map(|raft| raft.log_end()).max();
             self.until("commits beside the old voter", |voters| {
                 let mut rafts = voters.hosts[1..].iter().filter_map(Host::raft);
-                rafts.all(|raft| raft.high_watermark() > end && raft.split().is_none())
+                rafts.all(|raft| raft.high_watermark() > end && raft.conflict().is_none())
             });
         }
         self.kill(0);

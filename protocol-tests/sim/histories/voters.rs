@@ -134,7 +134,8 @@ impl Voters {
             image,
         };
         let process = host.process.insert(Box::new(Process::new(start, opened)));
-        self.law.starts(at, process.node.raft().is_frozen());
+        self.law
+            .starts(at, process.node.raft().is_halted_by_conflict());
         self.input(at, Event::WakeUp);
     }
 
@@ -153,7 +154,7 @@ impl Voters {
                         it.epoch(),
                         it.log_end(),
                         it.loss(),
-                        it.split(),
+                        it.conflict(),
                     )
                 });
                 format!("{:?}", Vec::from_iter(states))
@@ -335,7 +336,7 @@ impl Voters {
             return;
         };
         if let Command::SaveQuorumState { state, .. } = &command
-            && state.split.is_some_and(|it| it.kept.is_none())
+            && state.conflict.is_some_and(|it| it.kept.is_none())
         {
             self.law.frozen.push(at);
         }

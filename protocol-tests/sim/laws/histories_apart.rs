@@ -73,7 +73,7 @@ impl Law {
                 _ => false,
             },
             Effect::Send { request, .. } => {
-                !matches!(request, PeerRequest::Raft(Request::Survey(_)))
+                !matches!(request, PeerRequest::Raft(Request::StatusQuery(_)))
             }
             Effect::Publish(published) => published.active,
             _ => false,

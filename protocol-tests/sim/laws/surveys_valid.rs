@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use kraftd_core::raft::{RecoveryOptions, Survey};
+use kraftd_core::raft::{RecoveryEvidence, RecoveryOptions};
 use kraftd_core::types::{Epoch, Offset};
 
 type Position = (Epoch, Offset);
@@ -18,7 +18,7 @@ pub(crate) struct Law {
     /// Time and log of the answers of each node.
     answers: BTreeMap<usize, Vec<(u64, Position)>>,
     /// As the core reports it.
-    pub survey: Option<Survey>,
+    pub survey: Option<RecoveryEvidence>,
     /// The longest log among the answers of that survey.
     pub bar: Option<Position>,
     pub given_up: Vec<usize>,

@@ -90,7 +90,7 @@ impl World {
             .for_each(|at| self.restart(*at, Damage::Moved));
         let has_survey = |world: &Self, at: &usize| {
             let raft = world.hosts[*at].raft();
-            raft.is_some_and(|raft| raft.survey().is_some())
+            raft.is_some_and(|raft| raft.recovery_evidence().is_some())
         };
         // A majority may elect the old leader before the last follower has its survey.
         let is_done = |world: &Self| {

@@ -205,15 +205,15 @@ impl World {
         };
         let epoch = match request {
             // A poll promises nothing; `elections_won.rs` limits its epoch.
-            Request::Vote(vote) if vote.is_poll() => return,
-            Request::Vote(vote) | Request::Survey(vote) => vote.epoch,
+            Request::Vote(vote) if vote.is_takeover_poll() => return,
+            Request::Vote(vote) | Request::StatusQuery(vote) => vote.epoch,
             Request::BeginQuorumEpoch(begin) => begin.epoch,
             Request::EndQuorumEpoch(end) => end.epoch,
             Request::Fetch(fetch) => Epoch(fetch.current_leader_epoch),
             Request::FetchSnapshot(fetch) => Epoch(fetch.current_leader_epoch),
             Request::UpdateVoter(update) => Epoch(update.current_leader_epoch),
             Request::DescribeQuorum(_)
-            | Request::DescribeOwnView
+            | Request::DescribeLocalStatus
             | Request::AddVoter(_)
             | Request::RemoveVoter(_) => Epoch(0),
         };

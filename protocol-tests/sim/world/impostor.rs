@@ -116,7 +116,7 @@ impl World {
             high_watermark: i64::MAX,
             max_wait_ms: 500,
             max_bytes: 1,
-            is_reluctant: false,
+            declines_leadership: false,
         });
         self.count("fetch of an impostor");
         self.at(0, Event::Unsolicited(at, Box::new(fetch)));

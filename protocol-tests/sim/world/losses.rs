@@ -56,7 +56,8 @@ impl World {
 
     pub(super) fn note_answer(&mut self, at: usize, outcome: &Result<PeerAnswer, CallFault>) {
         if let Ok(PeerAnswer::Raft(Response::Vote(response))) = outcome
-            && let (Some(view), Some(process)) = (&response.own, &mut self.hosts[at].process)
+            && let (Some(view), Some(process)) =
+                (&response.local_status, &mut self.hosts[at].process)
         {
             let log = (view.last_epoch, Offset(view.log_end));
             process
@@ -75,13 +76,13 @@ impl World {
         if process.node.raft().proven_loss().is_some() && !self.has_hostile_peers {
             self.laws.losses.is_proven(at);
         }
-        let split = process.node.raft().split();
+        let split = process.node.raft().conflict();
         law!(
             split.is_none(),
             "{at} has {split:?}, but each loss was accepted"
         );
         let earlier_bar = process.surveys.bar;
-        if process.node.raft().survey() != process.surveys.survey.as_ref() {
+        if process.node.raft().recovery_evidence() != process.surveys.survey.as_ref() {
             self.survey_changed(at);
         }
         let host = &mut self.hosts[at];
@@ -108,8 +109,11 @@ impl World {
             return;
         };
         let law = &mut process.surveys;
-        (law.survey, law.bar, law.given_up) =
-            (process.node.raft().survey().cloned(), None, Vec::new());
+        (law.survey, law.bar, law.given_up) = (
+            process.node.raft().recovery_evidence().cloned(),
+            None,
+            Vec::new(),
+        );
         let Some(survey) = &law.survey else {
             return;
         };

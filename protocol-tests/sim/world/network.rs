@@ -149,7 +149,7 @@ impl World {
         let number = link.number;
         let pre_vote = matches!(
             &request,
-            PeerRequest::Raft(Request::Vote(vote) | Request::Survey(vote)) if vote.pre_vote
+            PeerRequest::Raft(Request::Vote(vote) | Request::StatusQuery(vote)) if vote.pre_vote
         );
         if pre_vote && !self.hosts[to].setup.pre_vote {
             self.count("pre-vote not supported");

@@ -2,7 +2,7 @@
 //! helps after losses.
 
 use kraftd_core::raft::{
-    AddVoterRequest, ChangeVoterResponse, Loss, Mark, RemoveVoterRequest, Request,
+    AddVoterRequest, ChangeVoterResponse, Loss, LossSeverity, RemoveVoterRequest, Request,
 };
 use kraftd_core::raft::{Raft, VoterNode};
 use kraftd_core::types::features::KRAFT_VERSION;
@@ -163,7 +163,9 @@ impl World {
 
     fn needs_option(&self) -> bool {
         let listed = &self.hosts[..self.config.listed];
-        let is_lost = |key: &&ReplicaKey| Mark::from(self.host_of(**key).loss()) == Mark::Lost;
+        let is_lost = |key: &&ReplicaKey| {
+            LossSeverity::from(self.host_of(**key).loss()) == LossSeverity::Lost
+        };
         let mut sets = listed.iter().map(|host| &host.voters);
         sets.any(|set| 2 * set.iter().filter(is_lost).count() > set.len())
             || listed.iter().any(|host| !host.setup.pre_vote)

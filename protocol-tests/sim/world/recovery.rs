@@ -1,6 +1,6 @@
 //! Situations in which a weaker rule of recovery gives an epoch two leaders or loses committed
-//! records; see `src/core/raft/recovery/mod.rs`. Each must break a law if the nodes ignore their
-//! losses.
+//! records; see `src/core/raft/extensions/recovery/`. Each must break a law if the nodes ignore
+//! their losses.
 
 use kraftd_core::raft::RoleName;
 

@@ -38,7 +38,7 @@ impl World {
             false => Caller::Peer(from, name, number, call),
         };
         match request {
-            PeerRequest::Raft(Request::Survey(vote)) if self.hosts[to].setup.is_java => {
+            PeerRequest::Raft(Request::StatusQuery(vote)) if self.hosts[to].setup.is_java => {
                 self.count("survey of a Java voter");
                 self.raft_request(by, to, Request::Vote(vote));
             }

@@ -215,7 +215,7 @@ pub struct Recovered {
     /// The voters that the node knew before a repair shortened its log.
     pub former_voters: Vec<VoterNode>,
     /// The time of each leader change in the log, by epoch.
-    pub births: Vec<(Epoch, Timestamp)>,
+    pub epoch_start_times: Vec<(Epoch, Timestamp)>,
     /// The time of the newest record; 0 without one.
     pub written: Timestamp,
     /// The log is only the snapshot that `move` or `recover` has written.
@@ -234,7 +234,7 @@ impl Recovered {
             epochs: self.epochs.clone(),
             snapshots: self.snapshots.clone(),
             control: self.control.clone(),
-            births: self.births.clone(),
+            epoch_start_times: self.epoch_start_times.clone(),
             former_voters: self.former_voters.clone(),
             written: self.written,
             commit: self.commit,

@@ -421,7 +421,9 @@ impl Node {
                 Output::OtherQuorum { member } => {
                     return self.halt(other_quorum(member), None, effects);
                 }
-                Output::OtherRun { voters } => return self.halt(other_run(&voters), None, effects),
+                Output::OtherRestore { voters } => {
+                    return self.halt(other_run(&voters), None, effects);
+                }
                 Output::MayStop => {
                     effects.push(Effect::Disk(Command::Close));
                     effects.push(Effect::Stopped);
@@ -438,13 +440,13 @@ impl Node {
         effects: &mut Vec<Effect>,
     ) {
         if let Response::DescribeQuorum(described) = &mut response
-            && let Some(own) = &mut described.own
+            && let Some(own) = &mut described.local_status
         {
             own.notes = self.notes(now);
             own.topics = self.topics_of_split();
         }
         if let Response::Vote(vote) = &mut response
-            && let Some(own) = &mut vote.own
+            && let Some(own) = &mut vote.local_status
         {
             own.members = histories::members(&self.leading, self.metadata.committed().image());
         }

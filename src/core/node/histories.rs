@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use super::leader::leading::Leading;
 use crate::image::Image;
 use crate::raft::{Input, Raft};
-use crate::types::split::{Member, Registration};
+use crate::types::conflict::{Member, Registration};
 use crate::types::{NodeId, Uuid};
 
 /// The input that raft waits for, if any. `image` is the newest one of the log.
 pub(super) fn input(raft: &Raft, image: &Image) -> Option<Input> {
-    if raft.needs_holders() {
+    if raft.needs_brokers_with_replicas() {
         let replicas = image.partitions().flat_map(|found| found.state.replicas());
         let ids: BTreeSet<NodeId> = replicas.copied().map(NodeId).collect();
         let holders = ids.into_iter().map(|broker| Registration {
@@ -19,9 +19,9 @@ pub(super) fn input(raft: &Raft, image: &Image) -> Option<Input> {
                 .broker(broker)
                 .map_or(Uuid::nil(), |known| known.incarnation),
         });
-        return Some(Input::Holders(holders.collect()));
+        return Some(Input::BrokersWithReplicas(holders.collect()));
     }
-    (raft.is_newcomer() && image.topic_count() > 0).then_some(Input::HasTopics)
+    (raft.is_unused_sole_voter() && image.topic_count() > 0).then_some(Input::HasTopics)
 }
 
 /// `None` unless this node is the active controller.

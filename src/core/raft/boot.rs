@@ -24,7 +24,7 @@ pub struct Boot {
     /// log after it, ascending.
     pub control: Vec<(Offset, ControlRecord)>,
     /// The time of each leader change in the log, by epoch.
-    pub births: Vec<(Epoch, Timestamp)>,
+    pub epoch_start_times: Vec<(Epoch, Timestamp)>,
     /// The voters that the node knew before a repair shortened its log.
     pub former_voters: Vec<VoterNode>,
     /// The time of the newest record; 0 without one.
@@ -46,7 +46,7 @@ impl Boot {
         });
         // Both lists end with the last leader change of the log.
         let (mut end, mut terms) = (self.written, Vec::new());
-        for (leader, (_, birth)) in leaders.rev().zip(self.births.iter().rev()) {
+        for (leader, (_, birth)) in leaders.rev().zip(self.epoch_start_times.iter().rev()) {
             let ms = u64::try_from(end.0.saturating_sub(birth.0)).unwrap_or(0);
             terms.extend((leader == node).then_some(ms));
             end = *birth;

@@ -121,7 +121,7 @@ impl Raft {
             Input::PreferLeading(is_on) => self.preference.is_on = is_on,
             Input::CaughtUp => self.preference.is_ready = true,
             Input::HasTopics => self.note_topics(),
-            Input::Holders(holders) => self.recovery.holders = Some(holders),
+            Input::BrokersWithReplicas(holders) => self.recovery.holders = Some(holders),
             Input::Resign => self.lead(step, |it, step| it.resign_without_successor(step)),
             Input::Shutdown => self.shut_down(step),
         }
@@ -133,7 +133,9 @@ impl Raft {
             _ if let Some(refusal) = self.refusal(&request) => refusal,
             _ if let Some(refusal) = self.refuse_other_quorum(&request, step) => refusal,
             Request::Vote(vote) => Response::Vote(self.vote(&listener, vote, step)),
-            Request::Survey(vote) => Response::Vote(self.answer_survey(&listener, &vote, step)),
+            Request::StatusQuery(vote) => {
+                Response::Vote(self.answer_survey(&listener, &vote, step))
+            }
             Request::BeginQuorumEpoch(begin) => {
                 Response::BeginQuorumEpoch(self.begin_quorum_epoch(&listener, begin, step))
             }
@@ -143,7 +145,7 @@ impl Raft {
             Request::DescribeQuorum(_) => {
                 Response::DescribeQuorum(self.describe_quorum(&listener, step))
             }
-            Request::DescribeOwnView => {
+            Request::DescribeLocalStatus => {
                 Response::DescribeQuorum(self.describe_own_view(&listener, step))
             }
             Request::Fetch(fetch) if leads => {

@@ -65,7 +65,7 @@ impl Raft {
             high_watermark: committed.map_or(-1, |offset| offset.0),
             max_wait_ms: wait_ms.into(),
             max_bytes: i32::try_from(bytes_max).unwrap_or(i32::MAX),
-            is_reluctant: self.avoids_leading() || self.loss().is_some(),
+            declines_leadership: self.avoids_leading() || self.loss().is_some(),
         });
         let name = peer.name;
         self.send(peer, CallKind::Fetch, request.into(), step);

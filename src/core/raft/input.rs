@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::messages::{CallFault, ControlRecord, PeerResponse, Request};
-use crate::types::split::Registration;
+use crate::types::conflict::Registration;
 use crate::types::{CallId, Epoch, NodeId, Offset, OffsetAndEpoch, Ticket, Token};
 
 /// An event for [`super::Raft::handle`].
@@ -71,10 +71,10 @@ pub enum Input {
     PreferLeading(bool),
     /// The state machine has applied what the quorum had committed, so it could lead at once.
     CaughtUp,
-    /// The log has a topic. Needed only while [`super::Raft::is_newcomer`].
+    /// The log has a topic. Needed only while [`super::Raft::is_unused_sole_voter`].
     HasTopics,
-    /// The brokers that have replicas according to the log, if [`super::Raft::needs_holders`].
-    Holders(Vec<Registration>),
+    /// The brokers that have replicas according to the log, if [`super::Raft::needs_brokers_with_replicas`].
+    BrokersWithReplicas(Vec<Registration>),
     /// The state machine cannot continue as leader. Another node takes over after a pause.
     Resign,
     /// Transfer leadership: the process is about to stop.

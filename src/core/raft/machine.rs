@@ -103,7 +103,7 @@ impl Raft {
         let loss = boot.quorum_state.as_ref().and_then(|state| state.loss);
         let recover = |options| Recovery::new(loss, options, log.end(), now);
         let mut recovery = boot.recovery.map(recover).unwrap_or_default();
-        recovery.split = boot.quorum_state.as_ref().and_then(|state| state.split);
+        recovery.split = boot.quorum_state.as_ref().and_then(|state| state.conflict);
         recovery.history_of = boot
             .quorum_state
             .as_ref()
@@ -303,7 +303,7 @@ impl Raft {
             {
                 self.begin_epoch(step);
             }
-            if self.is_frozen() {
+            if self.is_halted_by_conflict() {
                 self.request_marks(step);
             } else if self.awaits_run() {
                 self.request_runs(step);
@@ -400,7 +400,7 @@ impl Raft {
             voters,
             kraft_version,
             loss: self.recovery.loss,
-            split: self.recovery.split,
+            conflict: self.recovery.split,
             history_of: self.recovery.history_of,
         }
     }

@@ -4,11 +4,11 @@
 
 use bytes::Bytes;
 
-use super::recovery::loss::Mark;
+use super::recovery::loss::LossSeverity;
 use super::role_name::RoleName;
 use crate::types::BrokerNote;
+use crate::types::conflict::{HistoryConflict, Member};
 use crate::types::report::NodeReport;
-use crate::types::split::{Member, Split};
 use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid};
 
 /// Listener name, host and port.
@@ -22,14 +22,14 @@ pub(super) const UNKNOWN_DIRECTORY: Uuid = Uuid::nil();
 pub enum Request {
     Vote(VoteRequest),
     /// A pre-vote that kraftd answers with [`VoteResponse::own`] instead.
-    Survey(VoteRequest),
+    StatusQuery(VoteRequest),
     BeginQuorumEpoch(BeginQuorumEpochRequest),
     EndQuorumEpoch(EndQuorumEpochRequest),
     Fetch(FetchRequest),
     FetchSnapshot(FetchSnapshotRequest),
     DescribeQuorum(DescribeQuorumRequest),
     /// DescribeQuorum, with [`DescribeQuorumResponse::own`].
-    DescribeOwnView,
+    DescribeLocalStatus,
     AddVoter(AddVoterRequest),
     RemoveVoter(RemoveVoterRequest),
     UpdateVoter(UpdateVoterRequest),
@@ -70,7 +70,7 @@ impl VoteRequest {
     };
 
     /// Whether it only prepares a takeover, and promises nothing.
-    pub fn is_poll(&self) -> bool {
+    pub fn is_takeover_poll(&self) -> bool {
         let log = (self.last_epoch, self.last_offset);
         !self.pre_vote && self.candidate == Self::NO_CANDIDATE && log == (Epoch(0), Offset::ZERO)
     }
@@ -117,7 +117,7 @@ pub struct FetchRequest {
     /// At least one batch is sent, however large. Raw.
     pub max_bytes: i32,
     /// The replica wants no handover: it avoids leading, or it recovers. Only kraftd says so.
-    pub is_reluctant: bool,
+    pub declines_leadership: bool,
 }
 
 /// FetchSnapshot (KIP-630).
@@ -294,8 +294,8 @@ pub struct VoteResponse {
     pub error: RaftError,
     pub hint: LeaderHint,
     pub granted: bool,
-    /// Only from kraftd: for [`Request::Survey`], for a poll, and with an unproven vote or a split.
-    pub own: Option<Box<OwnView>>,
+    /// Only from kraftd: for [`Request::StatusQuery`], for a poll, and with an unproven vote or a split.
+    pub local_status: Option<Box<LocalStatus>>,
 }
 
 /// BeginQuorumEpoch and EndQuorumEpoch.
@@ -305,8 +305,8 @@ pub struct SimpleResponse {
     pub hint: LeaderHint,
     /// Only from kraftd: the follower still receives or writes the response to its last fetch.
     pub is_replicating: bool,
-    /// Only from kraftd, if it has an [`OwnView::split`].
-    pub own: Option<Box<OwnView>>,
+    /// Only from kraftd, if it has an [`LocalStatus::split`].
+    pub local_status: Option<Box<LocalStatus>>,
 }
 
 /// Fetch.
@@ -330,9 +330,9 @@ pub struct FetchResponse {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LeaderNote {
     /// No voter should take over from it.
-    pub stays: bool,
+    pub wants_to_stay: bool,
     /// When the epoch of the replica's last record began, if the leader's log shows that.
-    pub birth: Option<Timestamp>,
+    pub epoch_start_time: Option<Timestamp>,
 }
 
 /// FetchSnapshot.
@@ -367,23 +367,23 @@ pub struct DescribeQuorumResponse {
     pub voters: Vec<ReplicaState>,
     pub observers: Vec<ReplicaState>,
     pub nodes: Vec<VoterNode>,
-    /// Only from kraftd, for [`Request::DescribeOwnView`].
-    pub own: Option<Box<OwnView>>,
+    /// Only from kraftd, for [`Request::DescribeLocalStatus`].
+    pub local_status: Option<Box<LocalStatus>>,
 }
 
 /// What a node knows of the quorum, whether it leads or not.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OwnView {
+pub struct LocalStatus {
     pub cluster_id: String,
     pub key: ReplicaKey,
     pub role: RoleName,
     /// It lost data, and its recovery has not ended.
     pub is_recovering: bool,
-    pub mark: Mark,
+    pub loss_severity: LossSeverity,
     /// See [`super::Survey::is_unproven`].
     pub is_unproven: bool,
     /// Random for each process; changes with each truncation of its log.
-    pub stamp: i64,
+    pub log_incarnation: i64,
     /// Its wall clock; 0 in the view of an older kraftd.
     pub wall: Timestamp,
     pub hint: LeaderHint,
@@ -400,9 +400,9 @@ pub struct OwnView {
     /// See [`super::Raft::disk_overdue_ms`].
     pub disk_overdue_ms: Option<u64>,
     /// See [`super::Raft::split`].
-    pub split: Option<Split>,
+    pub conflict: Option<HistoryConflict>,
     /// With that mark: when its last epoch began, if its log still has that record.
-    pub birth: Option<Timestamp>,
+    pub epoch_start_time: Option<Timestamp>,
     /// The number of topics in its log, while it has that mark. The node adds it.
     pub topics: Option<usize>,
     /// Only in the answer of the active controller to a survey. The node adds them.
@@ -469,11 +469,11 @@ impl Response {
             message: None,
         };
         match request {
-            Request::Vote(_) | Request::Survey(_) => Self::Vote(VoteResponse {
+            Request::Vote(_) | Request::StatusQuery(_) => Self::Vote(VoteResponse {
                 error,
                 hint,
                 granted: false,
-                own: None,
+                local_status: None,
             }),
             Request::BeginQuorumEpoch(_) => {
                 Self::BeginQuorumEpoch(SimpleResponse::new(error, hint))
@@ -495,7 +495,7 @@ impl Response {
                 id: fetch.id,
                 slice: None,
             }),
-            Request::DescribeQuorum(_) | Request::DescribeOwnView => {
+            Request::DescribeQuorum(_) | Request::DescribeLocalStatus => {
                 Self::DescribeQuorum(DescribeQuorumResponse::failed(error, None, hint))
             }
             Request::AddVoter(_) => Self::AddVoter(change),
@@ -544,7 +544,7 @@ impl SimpleResponse {
             error,
             hint,
             is_replicating: false,
-            own: None,
+            local_status: None,
         }
     }
 }
@@ -560,7 +560,7 @@ impl DescribeQuorumResponse {
             voters: Vec::new(),
             observers: Vec::new(),
             nodes: Vec::new(),
-            own: None,
+            local_status: None,
         }
     }
 }

@@ -84,13 +84,13 @@ pub use messages::{
     AddVoterRequest, BeginQuorumEpochRequest, CallFault, ChangeVoterResponse, ControlRecord,
     DescribeQuorumRequest, DescribeQuorumResponse, EndQuorumEpochRequest, FetchRequest,
     FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, FetchedBatch, LeaderHint,
-    LeaderNote, OwnView, PeerRequest, PeerResponse, RaftError, RemoveVoterRequest, ReplicaState,
-    Request, Response, SimpleResponse, SnapshotSlice, UpdateVoterRequest, UpdateVoterResponse,
-    VoteRequest, VoteResponse, VoterNode, VoterView,
+    LeaderNote, LocalStatus, PeerRequest, PeerResponse, RaftError, RemoveVoterRequest,
+    ReplicaState, Request, Response, SimpleResponse, SnapshotSlice, UpdateVoterRequest,
+    UpdateVoterResponse, VoteRequest, VoteResponse, VoterNode, VoterView,
 };
 pub use output::{Output, Peer, PeerName, QuorumState, Write};
-pub use recovery::loss::{Loss, Mark, ProvenLoss, RecoveryOptions};
-pub use recovery::survey::Survey;
+pub use recovery::loss::{Loss, LossSeverity, ProvenLoss, RecoveryOptions};
+pub use recovery::survey::RecoveryEvidence;
 pub use role_name::RoleName;
 
 #[cfg(test)]

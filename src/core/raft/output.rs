@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::messages::{ControlRecord, FetchResponse, FetchSnapshotResponse, PeerRequest, Response};
 use super::recovery::loss::Loss;
-use crate::types::split::Split;
+use crate::types::conflict::HistoryConflict;
 use crate::types::{
     CallId, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Ticket, Timestamp, Token,
 };
@@ -93,7 +93,7 @@ pub enum Output {
     },
     /// The directory of this voter is unused, and these voters leave its run of `move` or
     /// `recover` no majority. The process must stop, without the outputs after this one.
-    OtherRun {
+    OtherRestore {
         voters: Vec<NodeId>,
     },
     /// The process may exit after [`super::Input::Shutdown`].
@@ -174,7 +174,7 @@ pub struct QuorumState {
     /// Only in the second copy, `kraftd-vote`.
     pub loss: Option<Loss>,
     /// Only there, too.
-    pub split: Option<Split>,
+    pub conflict: Option<HistoryConflict>,
     /// While the node waits for a choice: the voter of `split` whose history this log has too.
     pub history_of: Option<NodeId>,
 }

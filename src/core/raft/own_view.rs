@@ -3,7 +3,7 @@
 use super::leader::serve::NOT_LEADER;
 use super::machine::Raft;
 use super::messages::{
-    DescribeQuorumResponse, OwnView, RaftError, VoteRequest, VoteResponse, VoterView,
+    DescribeQuorumResponse, LocalStatus, RaftError, VoteRequest, VoteResponse, VoterView,
 };
 use super::recovery::loss::Loss;
 use super::step::Step;
@@ -28,7 +28,7 @@ impl Raft {
             voters,
             observers,
             nodes,
-            own: None,
+            local_status: None,
         }
     }
 
@@ -40,7 +40,7 @@ impl Raft {
 
     pub(super) fn describe_own_view(&self, listener: &str, step: &Step) -> DescribeQuorumResponse {
         DescribeQuorumResponse {
-            own: Some(Box::new(self.own_view(listener, step))),
+            local_status: Some(Box::new(self.own_view(listener, step))),
             ..self.describe_quorum(listener, step)
         }
     }
@@ -57,13 +57,13 @@ impl Raft {
             error: RaftError::of(result),
             hint: self.hint(listener),
             granted: false,
-            own: result
+            local_status: result
                 .ok()
                 .map(|()| Box::new(self.own_view(listener, step))),
         }
     }
 
-    pub(super) fn own_view(&self, listener: &str, step: &Step) -> OwnView {
+    pub(super) fn own_view(&self, listener: &str, step: &Step) -> LocalStatus {
         let voters = self.reported_voters().iter().map(|node| {
             let endpoint = node.endpoints.iter().find(|(name, ..)| name == listener);
             let since = self.calls.silent_since(node.key.id);
@@ -73,14 +73,14 @@ impl Raft {
                 silent_ms: since.map(|at| step.now.instant.since(at).cast_signed()),
             }
         });
-        OwnView {
+        LocalStatus {
             cluster_id: self.config.cluster_id.clone(),
             key: self.config.node,
             role: self.role_name(),
             is_recovering: self.loss().is_some_and(|loss| loss != Loss::Empty),
-            mark: self.loss().into(),
+            loss_severity: self.loss().into(),
             is_unproven: self.recovery.is_unproven(),
-            stamp: self.log.stamp(),
+            log_incarnation: self.log.stamp(),
             wall: step.now.wall,
             hint: self.hint(listener),
             high_watermark: self.log.high_watermark().map_or(-1, |offset| offset.0),
@@ -88,9 +88,9 @@ impl Raft {
             log_end: self.log.end().0,
             last_epoch: self.log.last_epoch(),
             voters: voters.collect(),
-            split: self.split(),
-            birth: self
-                .split()
+            conflict: self.conflict(),
+            epoch_start_time: self
+                .conflict()
                 .and_then(|_| self.log.birth(self.log.last_epoch())),
             topics: None,
             members: None,

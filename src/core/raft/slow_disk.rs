@@ -10,7 +10,9 @@
 //! BeginQuorumEpoch that it replicates, which the leader counts like a fetch.
 
 use super::machine::Raft;
-use super::messages::{DescribeQuorumResponse, LeaderHint, OwnView, RaftError, Request, Response};
+use super::messages::{
+    DescribeQuorumResponse, LeaderHint, LocalStatus, RaftError, Request, Response,
+};
 use super::roles::{LeaderState, Role};
 use super::step::Step;
 use crate::types::silence::STOP_EVIDENCE_MS;
@@ -59,18 +61,18 @@ impl Raft {
         self.disk_overdue_ms(step.now.instant)?;
         match request {
             Request::Fetch(_) | Request::FetchSnapshot(_) => Some(Response::busy(request)),
-            Request::DescribeOwnView => {
+            Request::DescribeLocalStatus => {
                 let hint = LeaderHint {
                     epoch: self.log.writes().saved()?.epoch,
                     ..LeaderHint::default()
                 };
-                let own = OwnView {
+                let own = LocalStatus {
                     hint: hint.clone(),
                     ..self.own_view(listener, step)
                 };
                 let error = RaftError::Partition(ErrorCode::NotLeaderOrFollower);
                 Some(Response::DescribeQuorum(DescribeQuorumResponse {
-                    own: Some(Box::new(own)),
+                    local_status: Some(Box::new(own)),
                     ..DescribeQuorumResponse::failed(error, None, hint)
                 }))
             }

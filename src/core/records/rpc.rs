@@ -139,7 +139,7 @@ message! {
 
     /// kraftd's own tagged field in the response to DescribeQuorum: the view of the responding
     /// node. Further fields must be tagged.
-    pub struct OwnView {
+    pub struct LocalStatus {
         /// The cluster.
         cluster_id: String, 0+;
         /// The node itself.
@@ -208,7 +208,7 @@ message! {
         brokers: Vec<i32>, 0+, tag 23;
     }
 
-    /// A protection in [`OwnView`].
+    /// A protection in [`LocalStatus`].
     pub struct ViewedProtection {
         /// Its name.
         name: String, 0+;
@@ -220,7 +220,7 @@ message! {
         remedy: String, 0+;
     }
 
-    /// A registered broker in [`OwnView`].
+    /// A registered broker in [`LocalStatus`].
     pub struct ViewedMember {
         /// The broker.
         id: i32, 0+;
@@ -230,7 +230,7 @@ message! {
         is_heard: bool, 0+;
     }
 
-    /// A series of refusals in [`OwnView`].
+    /// A series of refusals in [`LocalStatus`].
     pub struct ViewedRefusal {
         /// See [`crate::types::report::Stage`].
         stage: i8, 0+;
@@ -256,7 +256,7 @@ message! {
         is_rest: bool, 0+;
     }
 
-    /// A finding in [`OwnView`].
+    /// A finding in [`LocalStatus`].
     pub struct ViewedFinding {
         /// The name of the check.
         check: String, 0+;
@@ -268,7 +268,7 @@ message! {
         advice: String, 0+;
     }
 
-    /// A mark in [`OwnView`].
+    /// A mark in [`LocalStatus`].
     pub struct ViewedSplit {
         /// The epoch of the proof.
         epoch: i32, 0+;
@@ -296,7 +296,7 @@ message! {
         birth_ms: i64, 0+;
     }
 
-    /// A broker in [`OwnView`].
+    /// A broker in [`LocalStatus`].
     pub struct HeldBroker {
         /// The broker.
         id: i32, 0+;
@@ -304,7 +304,7 @@ message! {
         sentence: String, 0+;
     }
 
-    /// A note in [`OwnView`].
+    /// A note in [`LocalStatus`].
     pub struct NotedBroker {
         /// The broker.
         id: i32, 0+;
@@ -314,7 +314,7 @@ message! {
         sentence: String, 0+;
     }
 
-    /// A node in [`OwnView`].
+    /// A node in [`LocalStatus`].
     pub struct ViewedNode {
         /// -1 if unknown.
         id: i32, 0+;

@@ -1,7 +1,7 @@
 //! The finding of voters with two histories.
 
+use kraftd_core::types::conflict::{Choice, HaltScope, HistoryConflict};
 use kraftd_core::types::format::{count, number};
-use kraftd_core::types::split::{Choice, Reach, Split};
 use kraftd_core::types::{NodeId, Offset};
 
 use super::table::Check;
@@ -17,7 +17,7 @@ pub struct Side {
 
 /// The voter `id` has a mark that the others do not adopt. Java adopts no mark and no choice.
 pub fn stopped_voter(
-    split: Split,
+    split: HistoryConflict,
     id: NodeId,
     topics: Option<usize>,
     has_java_voter: bool,
@@ -31,21 +31,21 @@ pub fn stopped_voter(
          keep it, follow \"Lost majority\" in docs/guide/emergencies.md with this directory as the \
          source; the leader's history is then lost. {give_up}"
     );
-    let advice = match split.reach {
-        Reach::Quorum if has_java_voter => format!(
+    let advice = match split.halt_scope {
+        HaltScope::Quorum if has_java_voter => format!(
             "Java voters do not stop for that. Restart no broker now: a broker that starts renames \
              the partitions that the leader lacks to *-stray, and this log may be the only copy of \
              their metadata. {choice}"
         ),
-        Reach::Quorum => return None,
-        Reach::Undecided => {
+        HaltScope::Quorum => return None,
+        HaltScope::Undecided => {
             "Within seconds, it decides whether the other voters must stop too.".to_owned()
         }
-        Reach::Voter if topics == Some(0) => format!(
+        HaltScope::Voter if topics == Some(0) => format!(
             "No broker has replicas in that history, so the other voters continue. `kraftd diff \
              DIR DIR` shows what else this log has. {give_up}"
         ),
-        Reach::Voter => format!(
+        HaltScope::Voter => format!(
             "Its brokers have started in the leader's history, so the other voters continue. A \
              broker that starts renames the partitions that the leader lacks to *-stray, and this \
              log may be the only copy of their metadata. {choice}"
@@ -63,7 +63,7 @@ pub fn stopped_voter(
 }
 
 /// Once a voter has a choice in its mark, only that choice remains.
-pub fn finding(split: Split, side: impl Fn(NodeId) -> Option<Side>) -> Finding {
+pub fn finding(split: HistoryConflict, side: impl Fn(NodeId) -> Option<Side>) -> Finding {
     let [first, second] = split.sides.map(|id| match side(id) {
         Some(Side { log_end, topics }) => {
             let topics = topics.map(|it| format!("{} and ", count(it, "topic")));

@@ -65,7 +65,7 @@ pub(super) fn no_leader(status: &Status, now: Timestamp) -> String {
 pub fn findings(node: &OwnNode, now: Timestamp) -> Vec<Finding> {
     let mut found = of_node(&node.status, node.applied, now);
     // The finding of two histories explains the state of this node.
-    found.retain(|_| node.status.split.is_none());
+    found.retain(|_| node.status.conflict.is_none());
     found.extend(of_certificates(node.expiring.iter().cloned(), now));
     found
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use kraftd_core::node::Replica;
-use kraftd_core::raft::{DescribeQuorumResponse, OwnView, ReplicaState, RoleName, VoterView};
+use kraftd_core::raft::{DescribeQuorumResponse, LocalStatus, ReplicaState, RoleName, VoterView};
 use kraftd_core::types::HostPort;
 use kraftd_core::types::features::{METADATA_VERSION, MetadataVersion};
 use kraftd_core::types::report::Refusal;
@@ -106,7 +106,7 @@ impl<'a> Quorum<'a> {
     }
 
     /// The views that the kraftd controllers have of themselves.
-    pub fn own_views(&self) -> impl Iterator<Item = &'a OwnView> + Clone {
+    pub fn own_views(&self) -> impl Iterator<Item = &'a LocalStatus> + Clone {
         self.members
             .iter()
             .filter_map(|member| member.view?.own.as_ref())

@@ -125,7 +125,7 @@ fn own_answer(status: &Status, report: NodeReport) -> Option<Answer> {
         .own_answer
         .clone()
         .filter(|_| !status.only_observes)?;
-    let own = response.own.as_mut()?;
+    let own = response.local_status.as_mut()?;
     (own.report, own.topics) = (report, status.topics);
     let entry = status
         .voters

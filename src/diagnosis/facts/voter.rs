@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use kraftd_core::raft::{DescribeQuorumResponse, LeaderHint, OwnView, RaftError, VoterView};
+use kraftd_core::raft::{DescribeQuorumResponse, LeaderHint, LocalStatus, RaftError, VoterView};
 use kraftd_core::types::reason::{FailedCall, Reason, Right};
 use kraftd_core::types::{ErrorCode, HostPort, NodeId};
 
@@ -60,7 +60,7 @@ pub struct VoterFacts {
     /// Only of a leader.
     pub replication: Option<DescribeQuorumResponse>,
     /// Only of kraftd.
-    pub own: Option<OwnView>,
+    pub own: Option<LocalStatus>,
     /// The operations on the cluster that it denied.
     pub denied: Vec<&'static str>,
 }
@@ -71,7 +71,7 @@ pub fn address_of(endpoint: &(String, u16)) -> HostPort {
 }
 
 impl VoterFacts {
-    pub fn add_own(&mut self, own: OwnView) {
+    pub fn add_own(&mut self, own: LocalStatus) {
         self.id = Some(own.key.id);
         self.cluster_id = Some(own.cluster_id.clone());
         self.hint = Some(own.hint.clone());
@@ -84,7 +84,7 @@ impl VoterFacts {
 
     /// Adds a response to DescribeQuorum from the controller at `address`.
     pub fn add_response(&mut self, mut response: DescribeQuorumResponse, address: &HostPort) {
-        if let Some(own) = response.own.take() {
+        if let Some(own) = response.local_status.take() {
             self.add_own(*own);
         }
         if response.error == RaftError::None {

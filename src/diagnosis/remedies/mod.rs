@@ -9,7 +9,7 @@ pub mod retention;
 mod shared;
 
 use kraftd_core::image::{Acl, ConfigResource, QuotaEntity};
-use kraftd_core::types::split::Choice;
+use kraftd_core::types::conflict::Choice;
 use kraftd_core::types::{NodeId, ReplicaKey};
 
 pub use self::bootstrap::{Bootstrap, Connection, Login};

@@ -224,7 +224,7 @@ impl Leader {
             high_watermark: -1,
             max_wait_ms: 0,
             max_bytes,
-            is_reluctant: false,
+            declines_leadership: false,
         });
         match self.call(request).await? {
             Response::Fetch(it) if it.error == RaftError::None => Ok(it),

@@ -49,12 +49,12 @@ impl Law for Elections {
         let (saved, own) = (&node.facts.saved, node.key);
         // A follower asks about a silent leader with a pre-vote, and its takeover goes on.
         if let Request::Vote(vote) = request
-            && (vote.is_poll() || node.raft.leader_peer().is_none())
+            && (vote.is_takeover_poll() || node.raft.leader_peer().is_none())
         {
-            self.has_detached = vote.is_poll() && vote.epoch > saved.epoch;
+            self.has_detached = vote.is_takeover_poll() && vote.epoch > saved.epoch;
         }
         match request {
-            Request::Vote(poll) if poll.is_poll() => {
+            Request::Vote(poll) if poll.is_takeover_poll() => {
                 law!(
                     node.raft.prefers_leading()
                         && may_stand(node)
@@ -101,7 +101,7 @@ impl Law for Elections {
             return;
         };
         match result {
-            _ if vote.is_poll() => {}
+            _ if vote.is_takeover_poll() => {}
             Ok(Response::Vote(it)) if it.granted && it.error == RaftError::None => {
                 match vote.pre_vote {
                     true => self.pre_votes.insert((vote.epoch, *id)),

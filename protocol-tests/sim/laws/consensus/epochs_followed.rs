@@ -61,7 +61,7 @@ impl Epochs {
 impl Law for Epochs {
     fn request(&mut self, node: &mut Node<'_>, ticket: Ticket, request: &Request) {
         let (cluster, leader, receiver) = match request {
-            Request::Vote(it) | Request::Survey(it) => {
+            Request::Vote(it) | Request::StatusQuery(it) => {
                 if !is_other_cluster(it.cluster_id.as_ref()) {
                     self.note(it.epoch, None);
                 }

@@ -2,10 +2,10 @@
 //! quorums.
 
 use kraftd_core::raft::{
-    DescribeQuorumResponse, LeaderHint, OwnView, RaftError, ReplicaState, RoleName, VoterView,
+    DescribeQuorumResponse, LeaderHint, LocalStatus, RaftError, ReplicaState, RoleName, VoterView,
 };
+use kraftd_core::types::conflict::{HaltScope, HistoryConflict};
 use kraftd_core::types::reason::{CallStep, FailedCall};
-use kraftd_core::types::split::{Reach, Split};
 use kraftd_core::types::{Epoch, NodeId, ReplicaKey, Uuid};
 use kraftd_diagnosis::ClusterFacts;
 use kraftd_diagnosis::facts::voter::Answer;
@@ -261,7 +261,7 @@ fn restarted_voter_lags_until_its_own_first_fetch() {
         (-1, &["lag"][..], "Voter 1 has not fetched"),
         (100, &[], "No problems"),
     ] {
-        survey.view(1).own = Some(OwnView {
+        survey.view(1).own = Some(LocalStatus {
             is_recovering: false,
             high_watermark,
             ..recovering_view()
@@ -299,16 +299,16 @@ fn contradicting_views_are_named() {
     survey.shows(&checks, "Voter 2 has had no response from voter 1 for 6 s");
 }
 
-fn recovering_view() -> OwnView {
-    OwnView {
-        mark: kraftd_core::raft::Mark::Lost,
+fn recovering_view() -> LocalStatus {
+    LocalStatus {
+        loss_severity: kraftd_core::raft::LossSeverity::Lost,
         is_unproven: false,
-        stamp: 0,
+        log_incarnation: 0,
         wall: kraftd_core::types::Timestamp(0),
         notes: Vec::new(),
         disk_overdue_ms: None,
-        split: None,
-        birth: None,
+        conflict: None,
+        epoch_start_time: None,
         topics: None,
         members: None,
         report: Default::default(),
@@ -343,7 +343,7 @@ fn voter_that_recovers_or_waits_for_its_disk_is_named() {
         survey.shows(&[check], text);
     }
     let mut stalled = Survey::healthy();
-    stalled.view(0).own = survey.view(1).own.clone().map(|own| OwnView {
+    stalled.view(0).own = survey.view(1).own.clone().map(|own| LocalStatus {
         key: key(0, 7),
         is_recovering: false,
         disk_overdue_ms: Some(3_000),
@@ -368,25 +368,25 @@ fn voter_that_recovers_or_waits_for_its_disk_is_named() {
 fn voter_with_another_history_counts_as_stopped_until_the_choice() {
     let mut survey = Survey::healthy();
     survey.stop(0);
-    survey.view(2).own = Some(OwnView {
+    survey.view(2).own = Some(LocalStatus {
         key: key(2, 7),
         is_recovering: false,
         ..recovering_view()
     });
-    let view = |kept, reach| OwnView {
-        split: Some(Split {
+    let view = |kept, reach| LocalStatus {
+        conflict: Some(HistoryConflict {
             kept,
-            reach,
+            halt_scope: reach,
             epoch: Epoch(5),
             found: kraftd_core::types::Timestamp(0),
             sides: [NodeId(1), NodeId(2)],
         }),
         ..recovering_view()
     };
-    survey.view(1).own = Some(view(None, Reach::Voter));
+    survey.view(1).own = Some(view(None, HaltScope::Voter));
     let kinds = ["no-leader", "unreachable", "two-histories"];
     survey.shows(&kinds, "another history does not vote");
-    survey.view(1).own = Some(view(Some(NodeId(2)), Reach::Quorum));
+    survey.view(1).own = Some(view(Some(NodeId(2)), HaltScope::Quorum));
     let kinds = ["no-leader", "unreachable", "recovering"];
     survey.shows(&kinds, "Too few voters are intact");
 }
@@ -478,7 +478,7 @@ fn other_topics_count_only_at_one_offset() {
     for (from, checks) in [(91, &[][..]), (90, &["other-metadata"])] {
         let mut survey = Survey::healthy();
         for (id, sum, from, to) in [(0, 5, 10, 90), (1, 5, 20, 90), (2, 6, from, 100)] {
-            let mut own = OwnView {
+            let mut own = LocalStatus {
                 key: key(id, 7),
                 is_recovering: false,
                 high_watermark: 100,

@@ -58,7 +58,9 @@ impl Node {
     }
 
     pub(in crate::node) fn topics_of_split(&self) -> Option<usize> {
-        self.raft.split().map(|_| self.newest_image().topic_count())
+        self.raft
+            .conflict()
+            .map(|_| self.newest_image().topic_count())
     }
 
     /// All records below `end` are committed.

@@ -16,9 +16,9 @@ use crate::image::replayer::Incomplete;
 use crate::raft::{
     DescribeQuorumResponse, DownloadProgress, Loss, ProvenLoss, ReplicaState, RoleName,
 };
+use crate::types::conflict::HistoryConflict;
 use crate::types::protection::Standing;
 use crate::types::report::Refusal;
-use crate::types::split::Split;
 use crate::types::{BrokerNote, Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
 
 /// The state of a node at one time.
@@ -105,7 +105,7 @@ pub struct Status {
     pub loss: Option<Loss>,
     pub proven_loss: Option<ProvenLoss>,
     /// Set while this node waits for the choice of a history.
-    pub split: Option<Split>,
+    pub conflict: Option<HistoryConflict>,
     /// The number of topics in its own history then.
     pub topics: Option<usize>,
     pub counters: Counters,

@@ -33,7 +33,7 @@ impl Status {
             loss: raft.loss(),
             own_answer: Some(raft.describe(now)),
             proven_loss: raft.proven_loss(),
-            split: raft.split().filter(|_| raft.is_frozen()),
+            conflict: raft.conflict().filter(|_| raft.is_halted_by_conflict()),
             ..Self::default()
         };
         if let Some((voters, observers)) = raft.replicas(now) {

@@ -87,7 +87,7 @@ impl Vitals {
             contact.epoch == raft.epoch() && (is_recent || snapshots.is_loading())
         });
         raft.leader().filter(|id| {
-            raft.is_leader() || (responds && !raft.is_frozen() && *id != raft.key().id)
+            raft.is_leader() || (responds && !raft.is_halted_by_conflict() && *id != raft.key().id)
         })
     }
 

@@ -3,7 +3,7 @@
 use super::*;
 use crate::image::gap::first_producer_id;
 use crate::raft::tests::view;
-use crate::raft::{Mark, OwnView};
+use crate::raft::{LocalStatus, LossSeverity};
 use crate::types::time::iso_time;
 
 /// Leader epoch and partition epoch of each partition.
@@ -25,9 +25,9 @@ fn elected(log: &[(Offset, Offset, Bytes)], epoch: i32, is_unproven: bool) -> Be
     };
     let mut bench = Bench::pair_with(log.to_vec(), Some(state));
     (bench.ms, bench.node.settings.slice) = (20_000, 1);
-    let vote = OwnView {
+    let vote = LocalStatus {
         is_unproven,
-        ..view(9, Mark::Copy, 0)
+        ..view(9, LossSeverity::Copy, 0)
     };
     bench.win_with(is_unproven.then_some(&vote));
     bench.follow_all();
@@ -99,9 +99,9 @@ fn leader_after_a_jump_skips_producer_ids_and_without_proof_also_epochs() {
         };
         let mut bench = Bench::pair_with(old.log.clone(), Some(state));
         bench.ms = 20_000;
-        let vote = OwnView {
+        let vote = LocalStatus {
             is_unproven,
-            ..view(9, Mark::Copy, 0)
+            ..view(9, LossSeverity::Copy, 0)
         };
         let warnings = logged(tracing::Level::WARN, || {
             bench.win_with(is_unproven.then_some(&vote));

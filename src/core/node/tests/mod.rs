@@ -454,7 +454,7 @@ impl Bench {
             high_watermark: from.0,
             max_wait_ms: 500,
             max_bytes: 1 << 20,
-            is_reluctant: false,
+            declines_leadership: false,
         };
         self.raft_request(ticket, RaftRequest::Fetch(fetch));
     }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::node::leader::writer::BATCH_WAIT_MS_MAX;
 use crate::raft::{
-    CallFault, LeaderHint, OwnView, RaftError, Response, SimpleResponse, VoteResponse,
+    CallFault, LeaderHint, LocalStatus, RaftError, Response, SimpleResponse, VoteResponse,
 };
 
 const OTHER: i32 = 9;
@@ -25,7 +25,7 @@ impl Bench {
     }
 
     /// Like [`Self::win`], with this view in the votes.
-    pub(super) fn win_with(&mut self, view: Option<&OwnView>) {
+    pub(super) fn win_with(&mut self, view: Option<&LocalStatus>) {
         while !self.node.raft().is_leader() {
             assert!(self.ms < 60_000, "it never leads");
             self.settle();
@@ -39,7 +39,7 @@ impl Bench {
                                 ..LeaderHint::default()
                             },
                             granted: true,
-                            own: view.cloned().map(Box::new),
+                            local_status: view.cloned().map(Box::new),
                         })))
                     }
                     _ => Err(CallFault::Silent),
@@ -62,7 +62,7 @@ impl Bench {
             let outcome = Ok(PeerAnswer::Raft(Response::BeginQuorumEpoch(
                 SimpleResponse {
                     is_replicating: false,
-                    own: None,
+                    local_status: None,
                     error: RaftError::None,
                     hint: LeaderHint {
                         epoch: self.node.raft().epoch(),
@@ -93,7 +93,7 @@ impl Bench {
             high_watermark: from.0,
             max_wait_ms: 0,
             max_bytes: 1 << 20,
-            is_reluctant: false,
+            declines_leadership: false,
         };
         self.raft_request(Ticket(self.tickets), RaftRequest::Fetch(fetch));
     }

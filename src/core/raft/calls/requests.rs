@@ -123,7 +123,7 @@ impl Raft {
             Ok(response) => {
                 self.calls.succeeded(call.peer);
                 self.compare_marks(call, &response, step);
-                if !self.is_frozen() {
+                if !self.is_halted_by_conflict() {
                     self.response_received(call, response, step);
                 }
             }
@@ -310,7 +310,9 @@ impl Raft {
         }
         let before = (self.epoch, std::mem::discriminant(&self.role));
         self.adopt_leader(hint, step);
-        if self.is_frozen() || before != (self.epoch, std::mem::discriminant(&self.role)) {
+        if self.is_halted_by_conflict()
+            || before != (self.epoch, std::mem::discriminant(&self.role))
+        {
             // The next request may go to the same node: no backoff.
             return false;
         }
@@ -386,7 +388,10 @@ impl Raft {
             return;
         };
         votes.add(id, response.granted);
-        votes.is_unproven |= response.own.as_ref().is_some_and(|it| it.is_unproven);
+        votes.is_unproven |= response
+            .local_status
+            .as_ref()
+            .is_some_and(|it| it.is_unproven);
         if let Role::Prospective(role) = &mut self.role
             && let Some(fast) = role.fast.as_mut()
             && fast.follower.leader == id

@@ -41,7 +41,8 @@ impl Raft {
             error: result.err().unwrap_or(RaftError::None),
             hint: self.hint(listener),
             granted,
-            own: (has_doubt || request.is_poll()).then(|| Box::new(self.own_view(listener, step))),
+            local_status: (has_doubt || request.is_takeover_poll())
+                .then(|| Box::new(self.own_view(listener, step))),
         }
     }
 
@@ -172,7 +173,7 @@ impl Raft {
             self.check_second_leader((epoch, leader), still_leads, step);
         }
         // Java's controller would exit after INVALID_REQUEST.
-        if self.is_frozen() {
+        if self.is_halted_by_conflict() {
             return Err(RaftError::Top(ErrorCode::BrokerNotAvailable));
         }
         Ok(())

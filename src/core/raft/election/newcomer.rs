@@ -12,14 +12,14 @@
 
 use crate::raft::calls::{CallKind, Probe};
 use crate::raft::machine::{Newcomer, Raft};
-use crate::raft::messages::{OwnView, RaftError, Request, Response, VoteResponse};
+use crate::raft::messages::{LocalStatus, RaftError, Request, Response, VoteResponse};
 use crate::raft::output::{Output, PeerName};
 use crate::raft::step::Step;
 use crate::types::{Epoch, Instant, NodeId, Offset, ReplicaKey};
 
 impl Raft {
     /// Whether [`crate::raft::Input::HasTopics`] would change anything.
-    pub fn is_newcomer(&self) -> bool {
+    pub fn is_unused_sole_voter(&self) -> bool {
         self.newcomer.as_ref().is_some_and(|look| !look.has_topics)
     }
 
@@ -99,11 +99,11 @@ impl Raft {
     ) {
         self.look_ended(peer);
         let own = self.config.node;
-        let has = |view: &OwnView, is_meant: &dyn Fn(ReplicaKey) -> bool| {
+        let has = |view: &LocalStatus, is_meant: &dyn Fn(ReplicaKey) -> bool| {
             view.voters.iter().any(|voter| is_meant(voter.key))
         };
         let leader = response.hint.leader.filter(|id| *id != own.id);
-        let member = match response.own.as_deref() {
+        let member = match response.local_status.as_deref() {
             _ if matches!(response.error, RaftError::Top(_)) => None,
             Some(view) if has(view, &|key| key == own) => None,
             Some(view) if view.log_end > 0 && has(view, &|key| key.names(view.key)) => {
@@ -123,7 +123,9 @@ impl Raft {
     /// `led` is an epoch in which the other quorum has a leader. After a snapshot, this node may be
     /// the rest of that quorum. A removed voter can then still claim to lead, but no later epoch.
     fn yield_to(&self, member: NodeId, led: Option<Epoch>, step: &mut Step) {
-        if self.is_newcomer() && (self.log.snapshot_end().is_none() || led > Some(self.epoch)) {
+        if self.is_unused_sole_voter()
+            && (self.log.snapshot_end().is_none() || led > Some(self.epoch))
+        {
             step.local.push(Output::OtherQuorum { member });
         }
     }

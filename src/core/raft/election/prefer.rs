@@ -18,7 +18,7 @@ use super::preference::{Attempt, Stage};
 use crate::raft::calls::{Call, CallKind};
 use crate::raft::machine::Raft;
 use crate::raft::messages::{
-    FetchResponse, OwnView, RaftError, Request, VoteRequest, VoteResponse,
+    FetchResponse, LocalStatus, RaftError, Request, VoteRequest, VoteResponse,
 };
 use crate::raft::output::PeerName;
 use crate::raft::roles::{LeaderState, Role, Unattached};
@@ -74,7 +74,7 @@ impl Raft {
             && !self.recovery.is_active()
             && !self.has_uncommitted_voter_change()
             && self.log.writes().last_ms() <= self.quick_ms()
-            && !response.leader.stays
+            && !response.leader.wants_to_stay
             && response.diverging.or(response.snapshot).is_none()
             && (0..=self.log.end().0).contains(&response.high_watermark)
             && matches!(&self.role, Role::Follower(it) if it.leader_state == LeaderState::Alive)
@@ -161,11 +161,11 @@ impl Raft {
             Stage::Polling => (attempt.epoch, leader),
             _ => (attempt.epoch.next(), None),
         };
-        let can_vote = |it: &OwnView| !it.is_recovering && it.disk_overdue_ms.is_none();
+        let can_vote = |it: &LocalStatus| !it.is_recovering && it.disk_overdue_ms.is_none();
         if call.kind == CallKind::Poll(attempt.deadline)
             && response.error == RaftError::None
             && (response.hint.epoch, response.hint.leader) == hoped
-            && response.own.as_deref().is_none_or(can_vote)
+            && response.local_status.as_deref().is_none_or(can_vote)
         {
             attempt.supporters.push(id);
         }

@@ -72,7 +72,7 @@ impl AsLeader<'_> {
         fetch: &FetchRequest,
         now: Instant,
     ) -> Option<ReplicaKey> {
-        if !self.avoidance.wants_handover(now) || fetch.is_reluctant || self.has_resigned() {
+        if !self.avoidance.wants_handover(now) || fetch.declines_leadership || self.has_resigned() {
             return None;
         }
         let voter = self.voters.find(fetch.replica)?.key;

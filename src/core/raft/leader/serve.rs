@@ -294,8 +294,8 @@ impl AsLeader<'_> {
         }
         let last = Epoch(request.last_fetched_epoch);
         LeaderNote {
-            stays: self.wants_to_stay(),
-            birth: self.log.birth(last),
+            wants_to_stay: self.wants_to_stay(),
+            epoch_start_time: self.log.birth(last),
         }
     }
 

@@ -93,7 +93,7 @@ mod tests {
                 high_watermark: -1,
                 max_wait_ms: 500,
                 max_bytes: 1,
-                is_reluctant: false,
+                declines_leadership: false,
             },
         }
     }

@@ -22,7 +22,7 @@ impl Log {
             .clone()
             .filter(|_| boot.recovery.is_none());
         Self {
-            births: boot.births.iter().copied().collect(),
+            births: boot.epoch_start_times.iter().copied().collect(),
             stored_high_watermark: boot.commit.map(|commit| commit.offset),
             stamp,
             writes: Writes::new(saved),

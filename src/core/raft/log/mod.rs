@@ -40,7 +40,7 @@ pub(super) struct Log {
     high_watermark: Option<Offset>,
     /// The high watermark on disk at the start.
     stored_high_watermark: Option<Offset>,
-    /// See [`super::OwnView::stamp`].
+    /// See [`super::LocalStatus::stamp`].
     stamp: i64,
     writes: Writes,
 }

@@ -4,10 +4,10 @@
 //!    another first record, or the leader lacks committed records. The leader must be a known
 //!    voter. A jump of the epoch since the voter's last record means that the loss was accepted:
 //!    that voter only rejects the leader.
-//! 2. **Mark.** The voter stores a [`Split`] with its vote. From then on it is *frozen*: it does
+//! 2. **LossSeverity.** The voter stores a [`HistoryConflict`] with its vote. From then on it is *frozen*: it does
 //!    not vote, lead, fetch or serve. Its refusals carry the mark.
-//! 3. **Reach.** The other voters adopt the mark only if their stop saves partitions. The frozen
-//!    voter decides that once, from the brokers that the leader reports ([`Reach::of`]).
+//! 3. **HaltScope.** The other voters adopt the mark only if their stop saves partitions. The frozen
+//!    voter decides that once, from the brokers that the leader reports ([`HaltScope::decide`]).
 //! 4. **Holders.** The mark names one voter of each history. Each other voter compares its log with
 //!    theirs, and stores whose history it has.
 //! 5. **Choice.** The operator names one of the two. At their next start, the voters that are not
@@ -40,12 +40,14 @@
 use crate::raft::calls::{Call, CallKind, Probe};
 use crate::raft::follower::rejection::Rejection;
 use crate::raft::machine::Raft;
-use crate::raft::messages::{FetchResponse, OwnView, PeerResponse, Request, Response, VoteRequest};
+use crate::raft::messages::{
+    FetchResponse, LocalStatus, PeerResponse, Request, Response, VoteRequest,
+};
 use crate::raft::output::{Output, PeerName};
 use crate::raft::roles::Role;
 use crate::raft::step::Step;
 use crate::raft::transition::Transition;
-use crate::types::split::{Choice, Member, Reach, Split};
+use crate::types::conflict::{Choice, HaltScope, HistoryConflict, Member};
 use crate::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 
 /// The time between two comparisons of the marks of frozen voters.
@@ -56,19 +58,20 @@ const UNDECIDED_TIMEOUTS: u64 = 5;
 
 impl Raft {
     /// The mark of this node, until the recovery after the operator's choice has ended.
-    pub const fn split(&self) -> Option<Split> {
+    pub const fn conflict(&self) -> Option<HistoryConflict> {
         self.recovery.split
     }
 
     /// Whether this node waits for the operator's choice.
-    pub fn is_frozen(&self) -> bool {
-        self.split().is_some_and(|it| it.kept.is_none())
+    pub fn is_halted_by_conflict(&self) -> bool {
+        self.conflict().is_some_and(|it| it.kept.is_none())
     }
 
     /// Whether `node` can only have the chosen history in `epoch`, if there was a choice.
     pub(in crate::raft) fn is_chosen(&self, node: NodeId, epoch: Epoch) -> bool {
-        let is_chosen = |it: Split| it.kept == Some(node) || epoch >= it.epoch.least_jump();
-        self.split().is_none_or(is_chosen)
+        let is_chosen =
+            |it: HistoryConflict| it.kept == Some(node) || epoch >= it.epoch.least_jump();
+        self.conflict().is_none_or(is_chosen)
     }
 
     /// Whether a candidate's log, which ends in `epoch`, has the chosen history. A survey has only
@@ -86,23 +89,23 @@ impl Raft {
 
     /// One leader has written an epoch with one birth. If both logs end there, one is the start of
     /// the other. If this log goes on, it must have the whole other log.
-    fn has_history_of(&self, view: &OwnView) -> bool {
+    fn has_history_of(&self, view: &LocalStatus) -> bool {
         let end = OffsetAndEpoch {
             offset: Offset(view.log_end),
             epoch: view.last_epoch,
         };
-        view.birth.is_some()
-            && self.log.birth(end.epoch) == view.birth
+        view.epoch_start_time.is_some()
+            && self.log.birth(end.epoch) == view.epoch_start_time
             && (self.log.last_epoch() == end.epoch || self.log.truncation_point(end) == end.offset)
     }
 
     /// The other log is frozen or chosen, so the result stays true.
-    fn note_history(&mut self, view: &OwnView, step: &mut Step) {
-        let Some(split) = self.split().filter(|split| split.awaits_choice()) else {
+    fn note_history(&mut self, view: &LocalStatus, step: &mut Step) {
+        let Some(split) = self.conflict().filter(|split| split.awaits_choice()) else {
             return;
         };
         let is_side = |id: NodeId| split.sides.contains(&id);
-        let is_unchanged = |kept| view.split == Some(Split { kept, ..split });
+        let is_unchanged = |kept| view.conflict == Some(HistoryConflict { kept, ..split });
         if (is_unchanged(None) || is_unchanged(Some(view.key.id)))
             && is_side(view.key.id)
             && !is_side(self.config.node.id)
@@ -116,8 +119,8 @@ impl Raft {
     }
 
     /// Whether a survey may count the log of this controller.
-    pub(super) fn shares_choice(&self, view: &OwnView) -> bool {
-        match (self.split(), view.split) {
+    pub(super) fn shares_choice(&self, view: &LocalStatus) -> bool {
+        match (self.conflict(), view.conflict) {
             (Some(own), None) => view.log_end == 0 || view.last_epoch >= own.epoch.least_jump(),
             (Some(own), Some(other)) => own == other,
             (None, other) => other.is_none_or(|it| it.kept.is_some()),
@@ -136,7 +139,7 @@ impl Raft {
         let known = self
             .leader()
             .filter(|id| epoch == self.epoch && *id != leader);
-        let Some(known) = known.filter(|_| self.split().is_none()) else {
+        let Some(known) = known.filter(|_| self.conflict().is_none()) else {
             return;
         };
         let leaders = [known, leader];
@@ -155,7 +158,7 @@ impl Raft {
         let births = self
             .log
             .birth(self.log.last_epoch())
-            .zip(response.leader.birth);
+            .zip(response.leader.epoch_start_time);
         if births.is_some_and(|(own, theirs)| own != theirs) {
             return Err(Rejection::LostCommitted(
                 "its log has other records in the last epoch of this log",
@@ -181,7 +184,8 @@ impl Raft {
     ) {
         // A node with a voter's id may lead a quorum of its own. It sends this node neither sign.
         let is_mutual = self.announced_in == Some(self.epoch)
-            || (response.leader.birth.is_some() && self.replica_key() == self.config.node);
+            || (response.leader.epoch_start_time.is_some()
+                && self.replica_key() == self.config.node);
         // Without its vote, this node may follow a deposed leader that never committed a record.
         let is_current = self.loss().is_none() || response.high_watermark >= 0;
         if let (Rejection::LostCommitted(_), Some(leader)) = (why, self.leader())
@@ -203,9 +207,9 @@ impl Raft {
     fn prove_split(&mut self, leader: NodeId, proof: &str, step: &mut Step) {
         let mut sides = [self.config.node.id, leader];
         sides.sort_unstable();
-        let split = Split {
+        let split = HistoryConflict {
             kept: None,
-            reach: Reach::Undecided,
+            halt_scope: HaltScope::Undecided,
             epoch: self.epoch,
             found: step.now.wall,
             sides,
@@ -213,14 +217,14 @@ impl Raft {
         self.freeze(split, proof, step);
     }
 
-    /// Whether this node waits for [`crate::raft::Input::Holders`].
-    pub fn needs_holders(&self) -> bool {
+    /// Whether this node waits for [`crate::raft::Input::BrokersWithReplicas`].
+    pub fn needs_brokers_with_replicas(&self) -> bool {
         self.is_undecided() && self.recovery.holders.is_none()
     }
 
     fn is_undecided(&self) -> bool {
-        self.split()
-            .is_some_and(|split| split.reach == Reach::Undecided)
+        self.conflict()
+            .is_some_and(|split| split.halt_scope == HaltScope::Undecided)
     }
 
     /// `members` are the brokers of the active controller, if it has just reported them.
@@ -231,27 +235,34 @@ impl Raft {
         let (recovery, now) = (&mut self.recovery, step.now.instant);
         let waited_ms = now.since(*recovery.undecided_since.get_or_insert(now));
         let holders = recovery.holders.as_deref();
-        let reach = match holders.map_or(Reach::Undecided, |holders| Reach::of(holders, members)) {
-            Reach::Undecided if waited_ms < UNDECIDED_TIMEOUTS * self.config.fetch_timeout_ms => {
+        let reach = match holders.map_or(HaltScope::Undecided, |holders| {
+            HaltScope::decide(holders, members)
+        }) {
+            HaltScope::Undecided
+                if waited_ms < UNDECIDED_TIMEOUTS * self.config.fetch_timeout_ms =>
+            {
                 return;
             }
-            Reach::Undecided => Reach::Quorum,
+            HaltScope::Undecided => HaltScope::Quorum,
             reach => reach,
         };
         self.set_reach(reach, "this node has compared the brokers of both", step);
     }
 
-    fn set_reach(&mut self, reach: Reach, why: &str, step: &mut Step) {
-        self.recovery.split = self.split().map(|split| Split { reach, ..split });
+    fn set_reach(&mut self, reach: HaltScope, why: &str, step: &mut Step) {
+        self.recovery.split = self.conflict().map(|split| HistoryConflict {
+            halt_scope: reach,
+            ..split
+        });
         step.quorum_changed = true;
         self.log_split(why);
     }
 
     /// If the voters that have stopped one by one leave no majority, the operator must choose.
-    fn note_stopped(&mut self, view: &OwnView, step: &mut Step) {
+    fn note_stopped(&mut self, view: &LocalStatus, step: &mut Step) {
         let (id, stopped) = (view.key.id, &mut self.recovery.stopped_voters);
         stopped.retain(|other| *other != id);
-        if view.split.is_none_or(|split| split.kept.is_some()) {
+        if view.conflict.is_none_or(|split| split.kept.is_some()) {
             return;
         }
         stopped.push(id);
@@ -259,17 +270,17 @@ impl Raft {
         if let Role::Leader(leader) = &mut self.role {
             leader.forget_loss_of(id);
         }
-        let is_alone = |split: Split| split.reach != Reach::Quorum;
-        if self.split().is_some_and(is_alone) && self.voters.cannot_win(&all) {
+        let is_alone = |split: HistoryConflict| split.halt_scope != HaltScope::Quorum;
+        if self.conflict().is_some_and(is_alone) && self.voters.cannot_win(&all) {
             self.set_reach(
-                Reach::Quorum,
+                HaltScope::Quorum,
                 "too few voters are left for a majority",
                 step,
             );
         }
     }
 
-    fn freeze(&mut self, split: Split, proof: &str, step: &mut Step) {
+    fn freeze(&mut self, split: HistoryConflict, proof: &str, step: &mut Step) {
         (self.recovery.split, self.recovery.history_of) = (Some(split), None);
         self.log_split(proof);
         let to = match self.role {
@@ -286,19 +297,21 @@ impl Raft {
     }
 
     pub(in crate::raft) fn log_split(&self, proof: &str) {
-        let Some(split) = self.split().filter(|_| self.is_frozen()) else {
+        let Some(split) = self.conflict().filter(|_| self.is_halted_by_conflict()) else {
             return;
         };
         let ([first, second], variable) = (split.choices(), Choice::VARIABLE);
-        let consequence = match split.reach {
-            Reach::Undecided => {
+        let consequence = match split.halt_scope {
+            HaltScope::Undecided => {
                 "This node has stopped, and checks whether the quorum must stop too".to_owned()
             }
-            Reach::Voter => "A stop of the quorum would save no partition, so the other voters \
+            HaltScope::Voter => {
+                "A stop of the quorum would save no partition, so the other voters \
                              continue. This node keeps its log, and neither votes nor serves; \
                              `kraftd quorum` shows what to do"
-                .to_owned(),
-            Reach::Quorum => format!(
+                    .to_owned()
+            }
+            HaltScope::Quorum => format!(
                 "This node neither votes nor serves until you choose one. Compare them with \
                  `kraftd quorum`. If all voters run kraftd, then restart them with \
                  --keep-history or {variable} set to {first} or {second}"
@@ -318,10 +331,10 @@ impl Raft {
         step: &mut Step,
     ) {
         let view = match response {
-            PeerResponse::Response(Response::Vote(it)) => it.own.as_deref(),
+            PeerResponse::Response(Response::Vote(it)) => it.local_status.as_deref(),
             PeerResponse::Response(
                 Response::BeginQuorumEpoch(it) | Response::EndQuorumEpoch(it),
-            ) => it.own.as_deref(),
+            ) => it.local_status.as_deref(),
             _ => None,
         };
         let view = view.filter(|view| {
@@ -333,18 +346,18 @@ impl Raft {
         if let Some(view) = view {
             self.note_stopped(view, step);
         }
-        if let Some((view, split)) = view.and_then(|it| Some((it, it.split?)))
-            && split.reach == Reach::Quorum
+        if let Some((view, split)) = view.and_then(|it| Some((it, it.conflict?)))
+            && split.halt_scope == HaltScope::Quorum
             && [view.key, self.config.node]
                 .iter()
                 .all(|it| self.voters.find(*it).is_some())
         {
-            let adopted = Split {
+            let adopted = HistoryConflict {
                 kept: None,
                 ..split
             };
-            let is_new = match self.split() {
-                Some(own) => self.is_frozen() && own < split && own != adopted,
+            let is_new = match self.conflict() {
+                Some(own) => self.is_halted_by_conflict() && own < split && own != adopted,
                 None => self.epoch.max(view.hint.epoch) < split.epoch.least_jump(),
             };
             if is_new {
@@ -358,14 +371,14 @@ impl Raft {
         if let Some(view) = view {
             self.note_history(view, step);
         }
-        if self.is_frozen() {
+        if self.is_halted_by_conflict() {
             self.calls.back_off(call.peer, step.now.instant, COMPARE_MS);
         }
     }
 
     /// In epoch 0, a survey changes nothing on Java's controller, which answers with its leader.
     pub(in crate::raft) fn idle_survey(&self, voter: Option<ReplicaKey>) -> Request {
-        Request::Survey(VoteRequest {
+        Request::StatusQuery(VoteRequest {
             cluster_id: self.config.request_cluster_id(),
             voter,
             candidate: VoteRequest::NO_CANDIDATE,
@@ -390,16 +403,16 @@ impl Raft {
     pub(in crate::raft) fn refusal(&self, request: &Request) -> Option<Response> {
         let only_reads = matches!(
             request,
-            Request::DescribeQuorum(_) | Request::DescribeOwnView
+            Request::DescribeQuorum(_) | Request::DescribeLocalStatus
         );
         (self.stands_aside() && !only_reads).then(|| Response::busy(request))
     }
 
     pub(in crate::raft) fn add_mark(&self, response: &mut Response, listener: &str, step: &Step) {
         let own = match response {
-            _ if self.split().is_none() && !self.awaits_run() => return,
-            Response::Vote(it) => &mut it.own,
-            Response::BeginQuorumEpoch(it) | Response::EndQuorumEpoch(it) => &mut it.own,
+            _ if self.conflict().is_none() && !self.awaits_run() => return,
+            Response::Vote(it) => &mut it.local_status,
+            Response::BeginQuorumEpoch(it) | Response::EndQuorumEpoch(it) => &mut it.local_status,
             _ => return,
         };
         *own = Some(Box::new(self.own_view(listener, step)));

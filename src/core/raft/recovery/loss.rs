@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::types::split::Choice;
+use crate::types::conflict::Choice;
 use crate::types::{Epoch, NodeId, Offset};
 
 /// Last epoch and end of a log, in the order in which votes compare them.
@@ -45,7 +45,7 @@ impl Loss {
 
 /// A [`Loss`] as a survey counts it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Mark {
+pub enum LossSeverity {
     #[default]
     None,
     /// The log is intact.
@@ -56,7 +56,7 @@ pub enum Mark {
     Lost,
 }
 
-impl From<Option<Loss>> for Mark {
+impl From<Option<Loss>> for LossSeverity {
     fn from(loss: Option<Loss>) -> Self {
         match loss {
             None => Self::None,

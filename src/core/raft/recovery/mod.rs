@@ -7,7 +7,7 @@
 //!    knows its vote, the bar is where its log can have ended: a candidate that reaches it passes
 //!    the check that the intact log would have made. Otherwise it has no bar: it does not vote, and
 //!    fetches with replica id -1, which no leader counts.
-//! 2. **Survey.** Without a leader it asks all controllers again and again (`rounds.rs`).
+//! 2. **RecoveryEvidence.** Without a leader it asks all controllers again and again (`rounds.rs`).
 //!    A repaired log does not make it the only voter ([`Raft::reported_voters`]).
 //! 3. A survey is void unless it shows that the quorum needs this voter, and what the others still
 //!    have (`survey.rs`). The operator's options only change this point.
@@ -35,7 +35,7 @@ pub(super) mod state;
 pub(super) mod survey;
 
 use self::loss::{Loss, ProvenLoss};
-use self::survey::{Obstacle, Survey};
+use self::survey::{Obstacle, RecoveryEvidence};
 use super::election::vote::VoteState;
 use super::leader::state::Leader;
 use super::machine::Raft;
@@ -55,11 +55,11 @@ impl Raft {
 
     /// Whether this node neither votes, fetches nor serves: see `histories.rs` and `runs.rs`.
     pub(super) fn stands_aside(&self) -> bool {
-        self.is_frozen() || self.awaits_run()
+        self.is_halted_by_conflict() || self.awaits_run()
     }
 
     /// The survey on which the votes of this recovering node rest.
-    pub fn survey(&self) -> Option<&Survey> {
+    pub fn recovery_evidence(&self) -> Option<&RecoveryEvidence> {
         self.recovery.survey.as_ref()
     }
 
@@ -162,7 +162,7 @@ impl Raft {
         self.report_progress(loss, now);
     }
 
-    fn adopt_survey(&mut self, survey: Survey, step: &mut Step) {
+    fn adopt_survey(&mut self, survey: RecoveryEvidence, step: &mut Step) {
         // Without proof, a known vote counts as lost, too. Then the next start cannot forget the
         // doubt, and the next leader has an epoch that no lost history has used.
         if survey.is_unproven && matches!(self.loss(), Some(Loss::Records(..))) {
@@ -171,7 +171,7 @@ impl Raft {
         if self.recovery.bar().is_none() && !self.jump(step) {
             return;
         }
-        if self.survey() != Some(&survey) {
+        if self.recovery_evidence() != Some(&survey) {
             survey.log();
         }
         self.recovery.survey = Some(survey);
@@ -188,7 +188,7 @@ impl Raft {
             epoch
         });
         let epoch = self
-            .split()
+            .conflict()
             .map_or(epoch, |it| epoch.max(it.epoch.least_jump()));
         if epoch.has_next() {
             let (leader, why) = (None, "the vote in earlier epochs is unknown");

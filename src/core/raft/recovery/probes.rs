@@ -84,7 +84,7 @@ impl Raft {
             high_watermark: -1,
             max_wait_ms: 0,
             max_bytes: 1,
-            is_reluctant: false,
+            declines_leadership: false,
         });
         let is_needed = self.recovery.leader_end_in(self.epoch).is_none();
         is_needed.then_some((Probe::LeaderEnd, request))

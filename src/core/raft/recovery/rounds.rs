@@ -11,7 +11,7 @@
 use super::loss::Position;
 use super::probes::ROUND_MS;
 use super::state::{OpenRound, Rounds};
-use super::survey::{Answer, Obstacle, Round, Survey};
+use super::survey::{Answer, Obstacle, RecoveryEvidence, Round};
 use crate::raft::calls::{Call, Probe};
 use crate::raft::machine::Raft;
 use crate::raft::messages::{CallFault, Request, VoteRequest, VoteResponse};
@@ -71,7 +71,10 @@ fn address(peer: &Peer) -> String {
 
 impl Raft {
     /// Begins and ends rounds. Returns the result after two equal ones.
-    pub(super) fn continue_survey(&mut self, step: &Step) -> Option<Result<Survey, Obstacle>> {
+    pub(super) fn continue_survey(
+        &mut self,
+        step: &Step,
+    ) -> Option<Result<RecoveryEvidence, Obstacle>> {
         let now = step.now.instant;
         if self.recovery.rounds.open.is_none() && self.recovery.rounds.next_at <= now {
             self.begin_round(now);
@@ -104,7 +107,7 @@ impl Raft {
 
     /// After the choice of a history, a survey needs that log, and no controller with another.
     fn check_choice(&self, round: &Round) -> Option<Obstacle> {
-        let kept = self.split()?.kept?;
+        let kept = self.conflict()?.kept?;
         let of_java = round.unconfirmed.keys().map(|id| PeerName::Node(*id));
         let others = round.undecided.iter().chain(round.granted.keys());
         if let Some(peer) = others.copied().chain(of_java).next() {
@@ -174,7 +177,7 @@ impl Raft {
         };
         let (probe, (last_epoch, last_offset)) = (Probe::Survey(rounds.number), open.offered);
         for (peer, voter) in open.waiting.clone() {
-            let request = Request::Survey(VoteRequest {
+            let request = Request::StatusQuery(VoteRequest {
                 cluster_id: self.config.request_cluster_id(),
                 voter,
                 candidate: VoteRequest::NO_CANDIDATE,
@@ -195,11 +198,14 @@ impl Raft {
         step: &mut Step,
     ) {
         // An older epoch in the response is no failure here, and needs no backoff.
-        if response.own.is_none() || response.hint.epoch >= self.epoch {
+        if response.local_status.is_none() || response.hint.epoch >= self.epoch {
             self.accept_response(call, response.error, &response.hint, step);
         }
         let counts = response.error.code() != ErrorCode::BrokerNotAvailable
-            && response.own.iter().all(|it| self.shares_choice(it));
+            && response
+                .local_status
+                .iter()
+                .all(|it| self.shares_choice(it));
         let (own, rounds) = (self.log.stamp(), &mut self.recovery.rounds);
         match response.error.code() {
             // The request is repeated in the new epoch.
@@ -210,15 +216,15 @@ impl Raft {
             }
             _ => {}
         }
-        if let Some(view) = &response.own {
+        if let Some(view) = &response.local_status {
             rounds.heard.remove(&view.key.id);
         }
         let Some((open, _)) = rounds.take(number, call.peer) else {
             return;
         };
-        match response.own {
+        match response.local_status {
             // A bootstrap server is another name of this node.
-            Some(view) if (view.key, view.stamp) == (self.config.node, own) => {}
+            Some(view) if (view.key, view.log_incarnation) == (self.config.node, own) => {}
             Some(view) if view.role != RoleName::Leader && counts => {
                 let now = step.now.instant;
                 self.recovery.clocks.note(view.key.id, view.wall, now);

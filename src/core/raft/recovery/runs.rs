@@ -94,14 +94,14 @@ impl Raft {
             self.recovery.run_check = None;
             self.membership_changed(step);
         } else if self.voters.cannot_win(&others) {
-            step.local.push(Output::OtherRun { voters: others });
+            step.local.push(Output::OtherRestore { voters: others });
         }
     }
 
     /// No log of this run starts below its snapshot, or ends in an earlier epoch.
     fn kinship(&self, id: NodeId, response: &VoteResponse) -> Option<Kinship> {
         let (own, (epoch, offset)) = (self.config.node, self.log.position());
-        let (is_empty, is_other) = match response.own.as_deref() {
+        let (is_empty, is_other) = match response.local_status.as_deref() {
             Some(view) if view.key.id == id => {
                 let start = view.log_start.map_or(view.log_end, |start| start.0);
                 let mut keys = view.voters.iter().map(|voter| voter.key);

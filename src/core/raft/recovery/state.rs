@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::clocks::Clocks;
 use super::loss::{Loss, Position, RecoveryOptions};
-use super::survey::{Obstacle, Round, Survey};
+use super::survey::{Obstacle, RecoveryEvidence, Round};
 use crate::raft::calls::Probe;
 use crate::raft::log::Log;
 use crate::raft::messages::{VoteRequest, VoterNode};
 use crate::raft::output::{Peer, PeerName};
-use crate::types::split::{Registration, Split};
+use crate::types::conflict::{HistoryConflict, Registration};
 use crate::types::{Epoch, Instant, NodeId, Offset, ReplicaKey};
 
 /// The loss, and the evidence that this process has collected.
@@ -17,12 +17,12 @@ use crate::types::{Epoch, Instant, NodeId, Offset, ReplicaKey};
 pub(in crate::raft) struct Recovery {
     pub(in crate::raft) loss: Option<Loss>,
     /// See `histories.rs`.
-    pub(in crate::raft) split: Option<Split>,
+    pub(in crate::raft) split: Option<HistoryConflict>,
     /// See `runs.rs`.
     pub(super) run_check: Option<RunCheck>,
     /// See [`crate::raft::QuorumState::history_of`].
     pub(in crate::raft) history_of: Option<NodeId>,
-    /// See [`crate::raft::Input::Holders`].
+    /// See [`crate::raft::Input::BrokersWithReplicas`].
     pub(in crate::raft) holders: Option<Vec<Registration>>,
     /// The other voters whose last answer had a mark.
     pub(super) stopped_voters: Vec<NodeId>,
@@ -32,7 +32,7 @@ pub(in crate::raft) struct Recovery {
     /// See [`crate::raft::Boot::former_voters`]. Empty after the recovery.
     pub(in crate::raft) former_voters: Vec<VoterNode>,
     /// The last valid survey. Surveys are never stored.
-    pub(super) survey: Option<Survey>,
+    pub(super) survey: Option<RecoveryEvidence>,
     /// Why the newest survey elects no leader.
     pub(super) obstacle: Option<Obstacle>,
     /// Whether the own log reached the bar at the last check.

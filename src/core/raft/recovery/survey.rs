@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use super::loss::{Mark, Position, RecoveryOptions};
-use crate::raft::messages::{OwnView, VoterView};
+use super::loss::{LossSeverity, Position, RecoveryOptions};
+use crate::raft::messages::{LocalStatus, VoterView};
 use crate::raft::output::PeerName;
 use crate::types::{Epoch, NodeId, Offset, ReplicaKey};
 
@@ -13,18 +13,18 @@ use crate::types::{Epoch, NodeId, Offset, ReplicaKey};
 pub(in crate::raft) struct Answer {
     pub(in crate::raft) key: ReplicaKey,
     pub(super) stamp: i64,
-    pub(super) mark: Mark,
+    pub(super) mark: LossSeverity,
     pub(in crate::raft) log: Position,
     pub(super) voters: Vec<VoterView>,
 }
 
-impl From<OwnView> for Answer {
-    fn from(mut view: OwnView) -> Self {
+impl From<LocalStatus> for Answer {
+    fn from(mut view: LocalStatus) -> Self {
         view.voters.iter_mut().for_each(|it| it.silent_ms = None);
         Self {
             key: view.key,
-            stamp: view.stamp,
-            mark: view.mark,
+            stamp: view.log_incarnation,
+            mark: view.loss_severity,
             log: (view.last_epoch, Offset(view.log_end)),
             voters: view.voters,
         }
@@ -56,7 +56,7 @@ pub(in crate::raft) struct Round {
 
 /// A valid survey.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Survey {
+pub struct RecoveryEvidence {
     /// Last epoch and end of the longest log.
     pub longest: (Epoch, Offset),
     /// The controllers that an option gave up.
@@ -119,7 +119,7 @@ impl Round {
         &self,
         own: ReplicaKey,
         options: RecoveryOptions,
-    ) -> Result<Survey, Obstacle> {
+    ) -> Result<RecoveryEvidence, Obstacle> {
         use Standing::{Copy, Intact, Lost, Sound};
         let sets = self.answers.iter().filter(|it| !it.voters.is_empty());
         let standings = |set: &Answer| set.voters.iter().map(|it| self.standing(it.key)).collect();
@@ -167,7 +167,7 @@ impl Round {
         let holders = || self.answers.iter().filter(|it| it.log == longest);
         let is_on_voter = holders().any(|it| it.names(it.key)) || !self.granted.is_empty();
         let mut all = sets.into_iter().chain([self.all_controllers(&silent)]);
-        Ok(Survey {
+        Ok(RecoveryEvidence {
             longest,
             is_unproven: !all.all(|set| is_majority(&set, Intact)),
             given_up: silent.into_keys().collect(),
@@ -182,10 +182,10 @@ impl Round {
     fn standing(&self, voter: ReplicaKey) -> Standing {
         let answers = self.answers.iter().filter(|it| voter.names(it.key));
         let standings = answers.map(|it| match it.mark {
-            Mark::None if it.names(it.key) => Standing::Sound,
-            Mark::None | Mark::Vote => Standing::Intact,
-            Mark::Copy => Standing::Copy,
-            Mark::Lost => Standing::Lost,
+            LossSeverity::None if it.names(it.key) => Standing::Sound,
+            LossSeverity::None | LossSeverity::Vote => Standing::Intact,
+            LossSeverity::Copy => Standing::Copy,
+            LossSeverity::Lost => Standing::Lost,
         });
         match standings.max() {
             Some(standing) => standing,
@@ -228,7 +228,7 @@ impl Round {
     }
 }
 
-impl Survey {
+impl RecoveryEvidence {
     pub(super) fn log(&self) {
         let (epoch, end) = self.longest;
         for peer in &self.given_up {

@@ -134,7 +134,7 @@ impl RandomPeers {
                 high_watermark: self.offset().0,
                 max_wait_ms: self.one_of(&[i32::MIN, -1, 0, 500, i32::MAX]),
                 max_bytes: self.one_of(&[i32::MIN, 0, 1 << 20, i32::MAX]),
-                is_reluctant: false,
+                declines_leadership: false,
             }),
             6 => Request::FetchSnapshot(FetchSnapshotRequest {
                 cluster_id,
@@ -221,7 +221,7 @@ impl RandomPeers {
         let (error, hint) = (self.error(), self.hint());
         let simple = SimpleResponse {
             is_replicating: self.chance(20),
-            own: None,
+            local_status: None,
             error,
             hint: hint.clone(),
         };
@@ -231,7 +231,7 @@ impl RandomPeers {
                     error,
                     hint,
                     granted: self.chance(2),
-                    own: None,
+                    local_status: None,
                 }))
             }
             (PeerRequest::Raft(Request::BeginQuorumEpoch(_)), false) => {

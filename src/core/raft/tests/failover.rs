@@ -22,7 +22,7 @@ impl Node {
             error: RaftError::None,
             hint: hint(),
             granted,
-            own: None,
+            local_status: None,
         };
         self.answer(call, PeerResponse::Response(Response::Vote(response)));
     }
@@ -121,11 +121,18 @@ fn own_view_shows_outages_across_role_changes() {
     let mut node = Node::start(0, &[]);
     let (fetch, ..) = node.fetch();
     let rig = &mut node.rig;
-    let silent_ms = |rig: &mut Rig| match rig.drive(request(1, Request::DescribeOwnView)).pop() {
+    let silent_ms = |rig: &mut Rig| match rig.drive(request(1, Request::DescribeLocalStatus)).pop()
+    {
         Some(Output::Reply {
             response: Response::DescribeQuorum(it),
             ..
-        }) => Vec::from_iter(it.own.unwrap().voters.iter().map(|it| it.silent_ms)),
+        }) => Vec::from_iter(
+            it.local_status
+                .unwrap()
+                .voters
+                .iter()
+                .map(|it| it.silent_ms),
+        ),
         other => panic!("{other:?}"),
     };
     let peer = NodeId(3);

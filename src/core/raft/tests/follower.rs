@@ -45,7 +45,7 @@ impl Node {
             voters: vec![NodeId(1), NodeId(2), NodeId(3)],
             kraft_version: 0,
             loss: None,
-            split: None,
+            conflict: None,
             history_of: None,
         });
         let mut node = Self {

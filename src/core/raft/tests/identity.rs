@@ -78,7 +78,7 @@ impl Leader {
                 error: RaftError::None,
                 hint,
                 granted: true,
-                own: None,
+                local_status: None,
             })),
             (Some(own), PeerRequest::Raft(Request::BeginQuorumEpoch(begin))) => {
                 let error = match begin.voter.unwrap().names(*own) {
@@ -106,7 +106,7 @@ impl Leader {
             high_watermark: i64::MAX,
             max_wait_ms: 500,
             max_bytes: 1,
-            is_reluctant: false,
+            declines_leadership: false,
         }
     }
 
@@ -333,6 +333,6 @@ fn leader_reports_the_lost_commits_of_a_voter_and_keeps_leading() {
         leader.input(request(1, Request::Fetch(fetch.clone())));
     }
     let raft = &leader.rig.raft;
-    assert!(raft.is_leader() && !raft.is_frozen());
+    assert!(raft.is_leader() && !raft.is_halted_by_conflict());
     assert_eq!(raft.proven_loss().map(|loss| loss.replica), Some(NodeId(2)));
 }

@@ -5,7 +5,7 @@ use super::*;
 /// The leader has one record, of epoch 1. Returns the replica and commit offset of its proof.
 fn fetch(rig: &mut Rig, replica: i32, offset: i64, high_watermark: i64) -> Option<(i32, i64)> {
     let fetch = FetchRequest {
-        is_reluctant: false,
+        declines_leadership: false,
         cluster_id: None,
         replica: ReplicaKey {
             id: NodeId(replica),
@@ -63,7 +63,10 @@ fn follower_freezes_only_if_the_leader_has_it_as_a_voter() {
             diverging,
             ..Default::default()
         });
-        assert_eq!(node.rig.raft.is_frozen(), announced_in.is_some());
+        assert_eq!(
+            node.rig.raft.is_halted_by_conflict(),
+            announced_in.is_some()
+        );
         assert_eq!(node.rig.raft.log_end(), Offset(30));
     }
 }
@@ -81,11 +84,14 @@ fn records_that_fit_are_refused_if_the_epoch_began_at_another_time() {
         log.note_control(Epoch(1), Timestamp(7), &first);
         let mut answer = follower::records(40, &[(30, 40, 1)]).response();
         if let PeerResponse::Fetch { response, .. } = &mut answer {
-            response.leader.birth = birth.map(Timestamp);
+            response.leader.epoch_start_time = birth.map(Timestamp);
         }
         let (call, ..) = node.fetch();
         node.answer(call, answer);
         let raft = &node.rig.raft;
-        assert_eq!((raft.is_frozen(), raft.log_end()), (is_frozen, Offset(end)));
+        assert_eq!(
+            (raft.is_halted_by_conflict(), raft.log_end()),
+            (is_frozen, Offset(end))
+        );
     }
 }

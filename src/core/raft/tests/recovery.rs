@@ -74,20 +74,20 @@ impl Voter {
             let outcome = Ok(response);
             self.sent = self.rig.drive(Input::Answered { call, outcome });
         };
-        if !matches!(request, Request::Survey(_)) {
+        if !matches!(request, Request::StatusQuery(_)) {
             answer(response);
             return request;
         }
-        let own = OwnView {
+        let own = LocalStatus {
             role: RoleName::Leader,
             hint: hint(5, Some(2)),
-            ..view(2, Mark::None, 12)
+            ..view(2, LossSeverity::None, 12)
         };
         answer(PeerResponse::Response(Response::Vote(VoteResponse {
             error: RaftError::None,
             hint: own.hint.clone(),
             granted: false,
-            own: Some(Box::new(own)),
+            local_status: Some(Box::new(own)),
         })));
         self.respond(response)
     }

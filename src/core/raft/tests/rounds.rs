@@ -13,7 +13,7 @@ const JUMPED: i32 = 10_005;
 #[derive(Clone)]
 #[expect(clippy::large_enum_variant, reason = "a test has few of them")]
 enum Other {
-    Kraftd(OwnView),
+    Kraftd(LocalStatus),
     /// Without a leader; its log ends here.
     Java(i64),
     /// Without the pre-vote.
@@ -24,7 +24,7 @@ enum Other {
 }
 
 /// The view of one of three voters, whose log ends in epoch 5.
-pub(crate) fn view(id: i32, mark: Mark, log_end: i64) -> OwnView {
+pub(crate) fn view(id: i32, mark: LossSeverity, log_end: i64) -> LocalStatus {
     let voter = |id| VoterView {
         key: ReplicaKey {
             id: NodeId(id),
@@ -33,11 +33,11 @@ pub(crate) fn view(id: i32, mark: Mark, log_end: i64) -> OwnView {
         endpoint: Some(("localhost".into(), 9_090)),
         silent_ms: None,
     };
-    OwnView {
+    LocalStatus {
         notes: Vec::new(),
         disk_overdue_ms: None,
-        split: None,
-        birth: None,
+        conflict: None,
+        epoch_start_time: None,
         topics: None,
         members: None,
         report: Default::default(),
@@ -45,10 +45,10 @@ pub(crate) fn view(id: i32, mark: Mark, log_end: i64) -> OwnView {
         cluster_id: "cluster".into(),
         key: key(id),
         role: RoleName::Unattached,
-        is_recovering: mark != Mark::None,
-        mark,
+        is_recovering: mark != LossSeverity::None,
+        loss_severity: mark,
         is_unproven: false,
-        stamp: 77,
+        log_incarnation: 77,
         wall: Timestamp(0),
         hint: hint(5, None),
         high_watermark: -1,
@@ -59,7 +59,7 @@ pub(crate) fn view(id: i32, mark: Mark, log_end: i64) -> OwnView {
     }
 }
 
-fn kraftd(id: i32, mark: Mark, log_end: i64) -> Other {
+fn kraftd(id: i32, mark: LossSeverity, log_end: i64) -> Other {
     Other::Kraftd(view(id, mark, log_end))
 }
 
@@ -83,7 +83,7 @@ impl Other {
             error,
             hint,
             granted,
-            own,
+            local_status: own,
         })))
     }
 }
@@ -120,20 +120,20 @@ impl Trio {
                 panic!("{to:?}");
             };
             let outcome = match (request, self.votes) {
-                (PeerRequest::Raft(Request::Survey(it)), _) => {
+                (PeerRequest::Raft(Request::StatusQuery(it)), _) => {
                     self.surveyed.push(id);
                     self.others[&id].answer(&it)
                 }
                 (PeerRequest::Raft(Request::Vote(it)), Some(is_unproven)) => {
-                    let own = OwnView {
+                    let own = LocalStatus {
                         is_unproven,
-                        ..view(id, Mark::Copy, 10)
+                        ..view(id, LossSeverity::Copy, 10)
                     };
                     Ok(PeerResponse::Response(Response::Vote(VoteResponse {
                         error: RaftError::None,
                         hint: hint(it.epoch.0, None),
                         granted: true,
-                        own: (is_unproven && !it.pre_vote).then(|| Box::new(own)),
+                        local_status: (is_unproven && !it.pre_vote).then(|| Box::new(own)),
                     })))
                 }
                 _ => Err(CallFault::Closed),
@@ -153,7 +153,11 @@ impl Trio {
 
     /// The end of the longest log in the valid survey.
     fn bar(&self) -> Option<i64> {
-        self.voter.rig.raft.survey().map(|it| it.longest.1.0)
+        self.voter
+            .rig
+            .raft
+            .recovery_evidence()
+            .map(|it| it.longest.1.0)
     }
 
     /// Whether the vote for a candidate with this log is unproven; `None` without a vote.
@@ -167,14 +171,17 @@ impl Trio {
             Output::Reply {
                 response: Response::Vote(vote),
                 ..
-            } if vote.granted => Some(vote.own.is_some_and(|it| it.is_unproven)),
+            } if vote.granted => Some(vote.local_status.is_some_and(|it| it.is_unproven)),
             _ => None,
         })
     }
 }
 
 fn copies(two: i64, three: i64) -> [Other; 2] {
-    [kraftd(2, Mark::Copy, two), kraftd(3, Mark::Copy, three)]
+    [
+        kraftd(2, LossSeverity::Copy, two),
+        kraftd(3, LossSeverity::Copy, three),
+    ]
 }
 
 #[test]
@@ -192,9 +199,9 @@ fn second_equal_round_sets_the_bar_and_the_voter_jumps_once() {
 
 #[test]
 fn jump_starts_from_the_highest_epoch_of_the_answers() {
-    let mut later = view(3, Mark::None, 10);
+    let mut later = view(3, LossSeverity::None, 10);
     later.hint = hint(8, None);
-    let others = [kraftd(2, Mark::Vote, 10), Other::Kraftd(later)];
+    let others = [kraftd(2, LossSeverity::Vote, 10), Other::Kraftd(later)];
     let mut trio = Trio::start(Some(Loss::Vote), NONE, others);
     trio.rounds(2);
     assert_eq!(trio.voter.state(), (Some(Loss::Vote), JUMPED + 3));
@@ -202,15 +209,18 @@ fn jump_starts_from_the_highest_epoch_of_the_answers() {
 
 #[test]
 fn answer_that_changes_in_each_round_prevents_a_result() {
-    let changes: [fn(&mut OwnView); 4] = [
-        |it| it.stamp += 1,
+    let changes: [fn(&mut LocalStatus); 4] = [
+        |it| it.log_incarnation += 1,
         |it| it.log_end += 1,
         |it| it.last_epoch.0 ^= 1,
-        |it| it.mark = [Mark::Copy, Mark::Lost][usize::from(it.mark == Mark::Copy)],
+        |it| {
+            it.loss_severity = [LossSeverity::Copy, LossSeverity::Lost]
+                [usize::from(it.loss_severity == LossSeverity::Copy)]
+        },
     ];
     for change in changes {
         let mut trio = Trio::start(Some(Loss::Copied), NONE, copies(12, 8));
-        let mut three = view(3, Mark::Copy, 8);
+        let mut three = view(3, LossSeverity::Copy, 8);
         for _ in 0..3 {
             change(&mut three);
             trio.others.insert(3, Other::Kraftd(three.clone()));
@@ -230,18 +240,21 @@ fn later_survey_lowers_the_bar() {
     let mut trio = Trio::start(Some(Loss::Copied), NONE, copies(20, 12));
     trio.rounds(1);
     assert_eq!(trio.bar(), Some(20));
-    trio.others.insert(2, kraftd(2, Mark::Copy, 8));
+    trio.others.insert(2, kraftd(2, LossSeverity::Copy, 8));
     trio.rounds(2);
     assert_eq!((trio.bar(), trio.voter.state().1), (Some(12), JUMPED));
 }
 
 #[test]
 fn sound_majority_or_a_leader_prevents_a_jump_despite_the_options() {
-    let mut leader = view(3, Mark::None, 12);
+    let mut leader = view(3, LossSeverity::None, 12);
     leader.role = RoleName::Leader;
     for others in [
-        [kraftd(2, Mark::None, 12), kraftd(3, Mark::None, 12)],
-        [kraftd(2, Mark::Copy, 12), Other::Kraftd(leader)],
+        [
+            kraftd(2, LossSeverity::None, 12),
+            kraftd(3, LossSeverity::None, 12),
+        ],
+        [kraftd(2, LossSeverity::Copy, 12), Other::Kraftd(leader)],
     ] {
         let mut trio = Trio::start(Some(Loss::Copied), LOG, others);
         trio.rounds(50);
@@ -259,7 +272,7 @@ fn silent_voter_is_given_up_only_with_an_option_and_after_five_seconds() {
         (records, VOTE, (Some(records), 5)),
         (records, LOG, (Some(Loss::VoteAndRecords), JUMPED)),
     ] {
-        let others = [kraftd(2, Mark::None, 12), Other::Down];
+        let others = [kraftd(2, LossSeverity::None, 12), Other::Down];
         let mut trio = Trio::start(Some(loss), options, others);
         trio.rounds(24);
         assert_eq!(trio.voter.state(), (Some(loss), 5));
@@ -281,7 +294,7 @@ fn voter_is_silent_if_another_node_has_its_address() {
         (ErrorCode::ClusterAuthorizationFailed, VOTE, None),
     ] {
         let stranger = Other::Stranger(RaftError::Partition(code));
-        let others = [kraftd(2, Mark::None, 12), stranger];
+        let others = [kraftd(2, LossSeverity::None, 12), stranger];
         let mut trio = Trio::start(Some(Loss::Vote), options, others);
         trio.rounds(34);
         assert_eq!(trio.bar(), bar, "{code}");
@@ -290,10 +303,10 @@ fn voter_is_silent_if_another_node_has_its_address() {
 
 #[test]
 fn one_answer_of_a_silent_voter_restarts_its_five_seconds() {
-    let others = [kraftd(2, Mark::None, 12), Other::Down];
+    let others = [kraftd(2, LossSeverity::None, 12), Other::Down];
     let mut trio = Trio::start(Some(Loss::Copied), VOTE, others);
     trio.rounds(15);
-    trio.others.insert(3, kraftd(3, Mark::Copy, 30));
+    trio.others.insert(3, kraftd(3, LossSeverity::Copy, 30));
     trio.surveyed.clear();
     while !trio.surveyed.contains(&3) {
         assert!(trio.voter.rig.now < 5_000, "no request to node 3");
@@ -313,7 +326,7 @@ fn log_in_the_vote_request_of_a_java_voter_becomes_the_bar() {
         (Other::OldJava, NONE, None, None),
         (Other::OldJava, VOTE, Some(12), Some(30)),
     ] {
-        let others = [kraftd(2, Mark::Copy, 12), java];
+        let others = [kraftd(2, LossSeverity::Copy, 12), java];
         let mut trio = Trio::start(Some(Loss::Copied), options, others);
         trio.rounds(30);
         assert_eq!(trio.bar(), before);
@@ -337,7 +350,10 @@ fn restored_option_makes_an_intact_directory_a_copy() {
 #[test]
 fn vote_is_unproven_unless_the_intact_logs_are_a_majority() {
     for (loss, is_unproven) in [(Loss::Vote, false), (Loss::Copied, true)] {
-        let others = [kraftd(2, Mark::None, 12), kraftd(3, Mark::Copy, 8)];
+        let others = [
+            kraftd(2, LossSeverity::None, 12),
+            kraftd(3, LossSeverity::Copy, 8),
+        ];
         let mut trio = Trio::start(Some(loss), NONE, others);
         trio.rounds(1);
         let votes = [11, 12].map(|end| trio.vote_for(end));
@@ -353,7 +369,10 @@ fn own_or_received_unproven_vote_makes_an_unproven_leader() {
         (Some(Loss::Vote), false, false),
         (Some(Loss::Copied), false, true),
     ] {
-        let others = [kraftd(2, Mark::None, 10), kraftd(3, Mark::Copy, 8)];
+        let others = [
+            kraftd(2, LossSeverity::None, 10),
+            kraftd(3, LossSeverity::Copy, 8),
+        ];
         let mut trio = Trio::start(loss, NONE, others);
         trio.votes = Some(is_vote_unproven);
         while !trio.voter.rig.raft.is_leader() {

@@ -125,10 +125,10 @@ fn node_that_cannot_store_its_vote_sends_replicas_away_and_names_its_disk() {
         panic!("no response");
     };
     assert_eq!(busy.error, RaftError::Top(ErrorCode::BrokerNotAvailable));
-    let Some(Response::DescribeQuorum(it)) = node.reply_to(Request::DescribeOwnView) else {
+    let Some(Response::DescribeQuorum(it)) = node.reply_to(Request::DescribeLocalStatus) else {
         panic!("no response");
     };
-    let own = it.own.unwrap();
+    let own = it.local_status.unwrap();
     assert_eq!(
         (own.disk_overdue_ms, own.hint.epoch),
         (Some(2_000), Epoch(5))
@@ -245,7 +245,7 @@ fn candidate_waits_for_slow_voters_unless_one_rejects_it() {
                     ..LeaderHint::default()
                 },
                 granted: false,
-                own: None,
+                local_status: None,
             };
             node.answer(call, PeerResponse::Response(Response::Vote(response)));
         }
@@ -268,7 +268,7 @@ fn second_leader_of_an_epoch_stops_the_node() {
             .rig
             .handle(request(1, Request::BeginQuorumEpoch(begin)));
         (
-            node.rig.raft.split().map(|it| it.sides.map(|id| id.0)),
+            node.rig.raft.conflict().map(|it| it.sides.map(|id| id.0)),
             node.second_leader(),
         )
     };
@@ -303,9 +303,12 @@ fn response_that_names_a_second_leader_is_only_rejected() {
             ..hint()
         },
         granted: false,
-        own: None,
+        local_status: None,
     };
     node.answer(call, PeerResponse::Response(Response::Vote(response)));
-    assert_eq!((node.rig.raft.split(), node.second_leader()), (None, None));
+    assert_eq!(
+        (node.rig.raft.conflict(), node.second_leader()),
+        (None, None)
+    );
     assert_eq!(node.rig.raft.leader(), Some(NodeId(2)));
 }

@@ -52,7 +52,12 @@ fn round(words: &str) -> Round {
                 round.unconfirmed.extend(heard);
             }
             _ => {
-                let marks = [Mark::None, Mark::Vote, Mark::Copy, Mark::Lost];
+                let marks = [
+                    LossSeverity::None,
+                    LossSeverity::Vote,
+                    LossSeverity::Copy,
+                    LossSeverity::Lost,
+                ];
                 let mut view = view(id, marks["SVCL".find(kind).unwrap()], log.1.0);
                 let voter = |digit: u8| VoterView {
                     key: key(i32::from(digit - b'0')),

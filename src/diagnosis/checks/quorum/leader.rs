@@ -1,7 +1,7 @@
 //! Why the quorum has no leader, or none that commits.
 
+use kraftd_core::types::conflict::HistoryConflict;
 use kraftd_core::types::format::list;
-use kraftd_core::types::split::Split;
 use kraftd_core::types::{Offset, majority};
 
 use super::voters::{
@@ -15,10 +15,10 @@ use crate::{Check, Finding, health};
 pub(super) fn two_histories(quorum: &Quorum<'_>) -> Option<Finding> {
     let views = || quorum.views.iter().filter_map(|(_, it)| it.own.as_ref());
     let frozen = views()
-        .find(|view| view.split.is_some_and(Split::awaits_choice))?
+        .find(|view| view.conflict.is_some_and(HistoryConflict::awaits_choice))?
         .key
         .id;
-    let split = views().filter_map(|it| it.split).max()?;
+    let split = views().filter_map(|it| it.conflict).max()?;
     let epoch = quorum.leader().and_then(VoterFacts::epoch);
     let found = if epoch >= Some(split.epoch.least_jump().0) {
         let what = format!("Node {frozen} still waits for the choice of a history.");
@@ -60,7 +60,7 @@ pub(super) fn no_leader(quorum: &Quorum<'_>) -> Finding {
         members.filter(|it| it.voter.is_some() && (it.view.is_some() || it.error.is_none()));
     let recovering = responding.clone().filter_map(recovering).count();
     let has_stopped = |member: &&Controller<'_>| {
-        let split = member.view.and_then(|view| view.own.as_ref()?.split);
+        let split = member.view.and_then(|view| view.own.as_ref()?.conflict);
         split.is_some_and(|split| split.kept.is_none())
     };
     let stopped = responding.clone().filter(has_stopped).count();

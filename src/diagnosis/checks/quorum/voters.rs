@@ -65,7 +65,7 @@ pub(super) fn of_member(
 
 fn other_history(member: &Controller<'_>, has_java: bool) -> Option<Finding> {
     let own = member.view?.own.as_ref()?;
-    histories::stopped_voter(own.split?, member.id, own.topics, has_java)
+    histories::stopped_voter(own.conflict?, member.id, own.topics, has_java)
 }
 
 /// The address for Kafka's tools: the leader's, if there is one.

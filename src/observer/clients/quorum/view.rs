@@ -95,7 +95,7 @@ async fn read_state(
     }
     let mut response = connection.describe_quorum().await?;
     view.note_denial(response.error.code(), "DESCRIBE");
-    match response.own.take() {
+    match response.local_status.take() {
         Some(own) => view.add_own(*own),
         None => read_leader(&mut view, &mut connection).await?,
     }

@@ -159,7 +159,9 @@ pub(super) fn check_described(context: &Context, response: &DescribeConfigsRespo
 fn check_cluster_id(meta: &RequestMeta<'_>, request: &raft::Request) {
     let (cluster_id, node) = match request {
         raft::Request::Fetch(it) => (&it.cluster_id, it.replica.id),
-        raft::Request::Vote(it) | raft::Request::Survey(it) => (&it.cluster_id, it.candidate.id),
+        raft::Request::Vote(it) | raft::Request::StatusQuery(it) => {
+            (&it.cluster_id, it.candidate.id)
+        }
         raft::Request::BeginQuorumEpoch(it) => (&it.cluster_id, it.leader_id),
         _ => return,
     };

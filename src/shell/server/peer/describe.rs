@@ -79,7 +79,7 @@ impl Connection {
     /// Needs DESCRIBE on the cluster. Only the leader responds without an error; every kraftd
     /// node adds its own view.
     pub async fn describe_quorum(&mut self) -> Result<DescribeQuorumResponse, PeerError> {
-        match self.request(Request::DescribeOwnView).await? {
+        match self.request(Request::DescribeLocalStatus).await? {
             PeerAnswer::Raft(Response::DescribeQuorum(response)) => Ok(response),
             _ => Err(Garbage("response of another API".to_owned()).into()),
         }
@@ -100,7 +100,7 @@ impl Connection {
             high_watermark: -1,
             max_wait_ms: 0,
             max_bytes: 1,
-            is_reluctant: false,
+            declines_leadership: false,
         });
         match self.request(fetch).await? {
             PeerAnswer::Raft(Response::Fetch(response)) => Ok(response),

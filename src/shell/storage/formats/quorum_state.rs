@@ -94,7 +94,7 @@ fn decode(path: &Path, fields: &Map<String, Value>, version: i64) -> Result<Quor
         voters,
         kraft_version: u16::from(version == 1),
         loss: None,
-        split: None,
+        conflict: None,
         history_of: None,
     })
 }
@@ -227,7 +227,7 @@ mod tests {
         assert!(read(&path).unwrap().is_none());
         let state = QuorumState {
             loss: None,
-            split: None,
+            conflict: None,
             history_of: None,
             epoch: Epoch(7),
             leader: None,

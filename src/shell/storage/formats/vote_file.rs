@@ -10,8 +10,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use kraftd_core::raft::{Loss, QuorumState};
+use kraftd_core::types::conflict::{HaltScope, HistoryConflict};
 use kraftd_core::types::ids::{base64url, parse_base64url};
-use kraftd_core::types::split::{Reach, Split};
 use kraftd_core::types::{Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
 
 use super::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
@@ -100,7 +100,7 @@ impl VoteFile {
     /// Updates the file durably. A loss goes to both slots: `quorum-state` does not have it, and
     /// damage in one slot must not erase it.
     pub(crate) fn write(&mut self, state: &QuorumState) -> Result<()> {
-        if state.loss.is_some() || state.split.is_some() {
+        if state.loss.is_some() || state.conflict.is_some() {
             self.write_slot(state)?;
         }
         self.write_slot(state)
@@ -172,19 +172,19 @@ fn encode(sequence: u64, identity: &str, state: &QuorumState) -> Vec<u8> {
         state.voted.map_or(NodeId::NONE, |key| key.id),
         base64url(state.voted.map_or(Uuid::nil(), |key| key.directory)),
     );
-    let Some(split) = state.split else {
+    let Some(split) = state.conflict else {
         return slots::encode(1, sequence, &value);
     };
     let ([first, second], kept) = (split.sides, split.kept.unwrap_or(NodeId::NONE));
     let (epoch, found) = (split.epoch, split.found.0);
     let value = format!("{value} split {epoch} {found} {first} {second} {kept}");
-    match split.reach {
-        Reach::Quorum => match state.history_of {
+    match split.halt_scope {
+        HaltScope::Quorum => match state.history_of {
             Some(voter) => slots::encode(4, sequence, &format!("{value} shares {voter}")),
             None => slots::encode(2, sequence, &value),
         },
-        Reach::Voter => slots::encode(3, sequence, &format!("{value} voter")),
-        Reach::Undecided => slots::encode(3, sequence, &format!("{value} undecided")),
+        HaltScope::Voter => slots::encode(3, sequence, &format!("{value} voter")),
+        HaltScope::Undecided => slots::encode(3, sequence, &format!("{value} undecided")),
     }
 }
 
@@ -201,15 +201,15 @@ fn decode(value: &str) -> Option<(&str, QuorumState)> {
         rest => (rest, None),
     };
     let (loss, reach) = match loss {
-        [rest @ .., "voter"] if rest.contains(&"split") => (rest, Reach::Voter),
-        [rest @ .., "undecided"] if rest.contains(&"split") => (rest, Reach::Undecided),
-        rest => (rest, Reach::Quorum),
+        [rest @ .., "voter"] if rest.contains(&"split") => (rest, HaltScope::Voter),
+        [rest @ .., "undecided"] if rest.contains(&"split") => (rest, HaltScope::Undecided),
+        rest => (rest, HaltScope::Quorum),
     };
     let (loss, split) = match loss {
         [loss @ .., "split", epoch, found, first, second, kept] => {
-            let split = Split {
+            let split = HistoryConflict {
                 kept: node(kept.parse().ok()?),
-                reach,
+                halt_scope: reach,
                 epoch: Epoch(epoch.parse().ok()?),
                 found: Timestamp(found.parse().ok()?),
                 sides: [NodeId(first.parse().ok()?), NodeId(second.parse().ok()?)],
@@ -236,7 +236,7 @@ fn decode(value: &str) -> Option<(&str, QuorumState)> {
         leader: node(leader.parse().ok()?),
         voted: node(voted.parse().ok()?).map(|id| ReplicaKey { id, directory }),
         loss,
-        split,
+        conflict: split,
         history_of,
         ..QuorumState::default()
     };

@@ -76,7 +76,7 @@ impl Plan {
             snapshots: self.snapshots,
             commit: commit.filter(|commit| commit.offset > Offset::ZERO),
             control: base.chain(later).collect(),
-            births: found.births,
+            epoch_start_times: found.births,
             former_voters: self.former_voters,
             written: written.unwrap_or_default(),
             is_unused: self.run.is_some_and(|run| run.start.offset == log.end()),

@@ -4,7 +4,7 @@
 //! between either repeats the work, or is frozen as before.
 
 use kraftd_core::raft::{Loss, QuorumState};
-use kraftd_core::types::split::{Choice, Split};
+use kraftd_core::types::conflict::{Choice, HistoryConflict};
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 
 use super::{Plan, aside};
@@ -17,10 +17,10 @@ impl Plan {
     /// Returns whether the directory has changed.
     pub(super) fn choose(&self, choice: Choice) -> Result<bool> {
         let old = &self.vote.state;
-        let is_open = |split: &Split| split.choices().contains(&choice);
-        let waits = |split: &Split| split.awaits_choice();
-        let Some(split) = old.split.filter(waits).filter(is_open) else {
-            match old.split.filter(waits).map(Split::choices) {
+        let is_open = |split: &HistoryConflict| split.choices().contains(&choice);
+        let waits = |split: &HistoryConflict| split.awaits_choice();
+        let Some(split) = old.conflict.filter(waits).filter(is_open) else {
+            match old.conflict.filter(waits).map(HistoryConflict::choices) {
                 Some([first, second]) => tracing::warn!(
                     "The choice of history {choice} has no effect: this node waits for {first} or \
                      {second}. Use a value from `kraftd quorum`"
@@ -40,7 +40,7 @@ impl Plan {
             // The epoch of the proof may have two leaders.
             epoch: old.epoch.max(split.epoch).next(),
             loss: Some(loss),
-            split: Some(Split {
+            conflict: Some(HistoryConflict {
                 kept: Some(choice.node),
                 ..split
             }),

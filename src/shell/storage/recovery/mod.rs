@@ -42,8 +42,8 @@ mod vote;
 
 use std::path::{Path, PathBuf};
 
-use kraftd_core::raft::{ControlRecord, Mark, VoterNode};
-use kraftd_core::types::split::Choice;
+use kraftd_core::raft::{ControlRecord, LossSeverity, VoterNode};
+use kraftd_core::types::conflict::Choice;
 use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch};
 use tracing::warn;
 
@@ -233,7 +233,7 @@ pub(crate) fn examine(dir: &Path, context: Context<'_>) -> Result<Plan> {
     if let Some((id, summary)) = &newest {
         plan.check_restart(*id, summary, context.node_id);
     }
-    if Mark::from(plan.vote.state.loss) == Mark::Lost {
+    if LossSeverity::from(plan.vote.state.loss) == LossSeverity::Lost {
         let read = voters_file::read(&plan.path(VOTERS_FILE));
         plan.former_voters = valid(&mut of_vote, "file", read)?.unwrap_or_default();
     }

@@ -81,7 +81,7 @@ fn newer(mut file: QuorumState, copy: &QuorumState) -> QuorumState {
         file.leader = copy.leader.or(file.leader);
         file.voted = copy.voted.or(file.voted);
     }
-    (file.loss, file.split, file.history_of) = (copy.loss, copy.split, copy.history_of);
+    (file.loss, file.conflict, file.history_of) = (copy.loss, copy.conflict, copy.history_of);
     file
 }
 
@@ -91,7 +91,7 @@ fn describe_copy(path: &Path, copy: &VoteCopy) -> Option<Finding> {
         let what = format!("{shown} is damaged: neither of its two slots is valid.");
         return Some(Finding::new(Severity::Wrong, "vote-copy", path, what).advise(LOST_VOTE));
     }
-    if let Some(split) = copy.state.split.filter(|it| it.kept.is_none()) {
+    if let Some(split) = copy.state.conflict.filter(|it| it.kept.is_none()) {
         let what = format!("{split}, as {shown} records.");
         let advice = "Do not start Java's controller on the directory. `kraftd quorum` shows \
                       what to do.";

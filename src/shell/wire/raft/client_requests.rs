@@ -8,7 +8,7 @@ use kraftd_core::records::rpc::{self, Message};
 use kraftd_core::types::Uuid;
 use kraftd_core::types::ids::METADATA_TOPIC_ID;
 
-use super::{metadata_topic, own_view, text};
+use super::{local_status, metadata_topic, text};
 
 /// The first ApiVersions on a connection. All releases with a quorum know it, and it reports
 /// features whose lowest level is 0 (KIP-584).
@@ -112,7 +112,7 @@ pub(crate) const APIS: [Api; 25] = [
 pub(crate) const fn api_of(request: &PeerRequest) -> Api {
     match request {
         PeerRequest::Versions => API_VERSIONS,
-        PeerRequest::Raft(Request::Vote(_) | Request::Survey(_)) => VOTE,
+        PeerRequest::Raft(Request::Vote(_) | Request::StatusQuery(_)) => VOTE,
         PeerRequest::Raft(Request::BeginQuorumEpoch(_)) => BEGIN_QUORUM_EPOCH,
         PeerRequest::Raft(Request::EndQuorumEpoch(_)) => END_QUORUM_EPOCH,
         PeerRequest::Raft(Request::Fetch(_)) => FETCH,
@@ -120,7 +120,9 @@ pub(crate) const fn api_of(request: &PeerRequest) -> Api {
         PeerRequest::Raft(Request::AddVoter(_)) => ADD_VOTER,
         PeerRequest::Raft(Request::RemoveVoter(_)) => REMOVE_VOTER,
         PeerRequest::Raft(Request::UpdateVoter(_)) => UPDATE_VOTER,
-        PeerRequest::Raft(Request::DescribeQuorum(_) | Request::DescribeOwnView) => DESCRIBE_QUORUM,
+        PeerRequest::Raft(Request::DescribeQuorum(_) | Request::DescribeLocalStatus) => {
+            DESCRIBE_QUORUM
+        }
     }
 }
 
@@ -136,12 +138,13 @@ pub(crate) fn encode(
         PeerRequest::Raft(request) => request,
     };
     match request {
-        Request::Vote(it) | Request::Survey(it) if it.pre_vote && version < 2 => {
+        Request::Vote(it) | Request::StatusQuery(it) if it.pre_vote && version < 2 => {
             Err(CallFault::Unsupported)
         }
         Request::Vote(it) => put(&vote(it, version), version, out),
-        Request::Survey(it) => {
-            let request = vote(it, version).with_unknown_tagged_field(own_view::TAG, Bytes::new());
+        Request::StatusQuery(it) => {
+            let request =
+                vote(it, version).with_unknown_tagged_field(local_status::TAG, Bytes::new());
             put(&request, version, out)
         }
         Request::BeginQuorumEpoch(it) => put(&begin(it, version), version, out),
@@ -152,8 +155,9 @@ pub(crate) fn encode(
         Request::RemoveVoter(it) => put(&remove_voter(it), version, out),
         Request::UpdateVoter(it) => put(&update_voter(it), version, out),
         Request::DescribeQuorum(_) => put(&describe_quorum(), version, out),
-        Request::DescribeOwnView => {
-            let request = describe_quorum().with_unknown_tagged_field(own_view::TAG, Bytes::new());
+        Request::DescribeLocalStatus => {
+            let request =
+                describe_quorum().with_unknown_tagged_field(local_status::TAG, Bytes::new());
             put(&request, version, out)
         }
     }
@@ -315,8 +319,8 @@ fn fetch(request: &raft::FetchRequest, version: i16) -> m::FetchRequest {
         .with_min_bytes(0)
         .with_max_bytes(request.max_bytes)
         .with_topics(vec![topic]);
-    if request.is_reluctant {
-        message.unknown_tagged_fields = own_view::mark();
+    if request.declines_leadership {
+        message.unknown_tagged_fields = local_status::mark();
     }
     if version >= 15 {
         message.with_replica_state(ReplicaState::default().with_replica_id(replica))

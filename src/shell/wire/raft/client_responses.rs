@@ -13,7 +13,7 @@ use kraftd_core::types::ids::{METADATA_TOPIC, METADATA_TOPIC_ID};
 use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 
 use super::client_requests::{self as apis, Api};
-use super::{only, own_view};
+use super::{local_status, only};
 use crate::wire::check::Shape;
 use crate::wire::shapes;
 
@@ -220,7 +220,7 @@ fn vote(message: m::VoteResponse) -> Result<PeerAnswer, Garbage> {
             error,
             hint: LeaderHint::default(),
             granted: false,
-            own: own_view::from_fields(&message.unknown_tagged_fields),
+            local_status: local_status::from_fields(&message.unknown_tagged_fields),
         },
         None => {
             let partition = partition!(message)?;
@@ -228,7 +228,7 @@ fn vote(message: m::VoteResponse) -> Result<PeerAnswer, Garbage> {
                 error: partition_error(partition.error_code),
                 hint: hint(partition.leader_id, partition.leader_epoch, nodes!(message)),
                 granted: partition.vote_granted,
-                own: own_view::from_fields(&message.unknown_tagged_fields),
+                local_status: local_status::from_fields(&message.unknown_tagged_fields),
             }
         }
     };
@@ -240,12 +240,12 @@ macro_rules! simple {
     ($message:ident) => {
         match top($message.error_code) {
             Some(error) => raft::SimpleResponse {
-                own: own_view::from_fields(&$message.unknown_tagged_fields),
+                local_status: local_status::from_fields(&$message.unknown_tagged_fields),
                 ..raft::SimpleResponse::new(error, LeaderHint::default())
             },
             None => {
                 let partition = partition!($message)?;
-                let own = own_view::from_fields(&$message.unknown_tagged_fields);
+                let own = local_status::from_fields(&$message.unknown_tagged_fields);
                 raft::SimpleResponse {
                     error: partition_error(partition.error_code),
                     hint: hint(
@@ -254,8 +254,8 @@ macro_rules! simple {
                         nodes!($message),
                     ),
                     is_replicating: own.is_none()
-                        && own_view::is_marked(&$message.unknown_tagged_fields),
-                    own,
+                        && local_status::is_marked(&$message.unknown_tagged_fields),
+                    local_status: own,
                 }
             }
         }
@@ -318,7 +318,7 @@ fn fetch(message: m::FetchResponse) -> Result<PeerAnswer, Garbage> {
         diverging: position(diverging.end_offset, diverging.epoch)?,
         snapshot: position(snapshot.end_offset, snapshot.epoch)?,
         records: records.unwrap_or_default(),
-        leader: own_view::note_from_fields(&message.unknown_tagged_fields),
+        leader: local_status::note_from_fields(&message.unknown_tagged_fields),
     };
     Ok(PeerAnswer::Raft(Response::Fetch(response)))
 }
@@ -395,7 +395,7 @@ fn describe_quorum(
     }
     let partition = partition!(message)?;
     let mut response = failed(partition_error(partition.error_code));
-    response.own = own_view::from_fields(&message.unknown_tagged_fields);
+    response.local_status = local_status::from_fields(&message.unknown_tagged_fields);
     if response.error != RaftError::None {
         return Ok(response);
     }

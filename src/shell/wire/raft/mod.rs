@@ -7,12 +7,12 @@
 
 pub(crate) mod client_requests;
 pub(crate) mod client_responses;
+mod conflict;
+mod local_status;
 mod notes;
-mod own_view;
 mod report;
 pub(crate) mod requests;
 pub(crate) mod responses;
-mod split;
 pub(crate) mod voters;
 
 use kafka_protocol::messages::TopicName;

@@ -9,7 +9,7 @@ use kraftd_core::types::report::{
 use kraftd_core::types::{NodeId, Offset, Timestamp};
 
 /// A view with only these fields.
-pub(super) fn encode(report: NodeReport) -> rpc::OwnView {
+pub(super) fn encode(report: NodeReport) -> rpc::LocalStatus {
     let refusals = report.refusals.into_iter().map(|it| rpc::ViewedRefusal {
         stage: it.attempt.stage as i8,
         listener: it.attempt.listener,
@@ -46,7 +46,7 @@ pub(super) fn encode(report: NodeReport) -> rpc::OwnView {
         value,
         ..Setting::default()
     });
-    rpc::OwnView {
+    rpc::LocalStatus {
         settings: settings.collect(),
         has_brokers: report.brokers.is_some(),
         brokers: report
@@ -68,7 +68,7 @@ pub(super) fn encode(report: NodeReport) -> rpc::OwnView {
 }
 
 /// A stage of a later release counts as the first one.
-pub(super) fn decode(view: &rpc::OwnView) -> NodeReport {
+pub(super) fn decode(view: &rpc::LocalStatus) -> NodeReport {
     let refusals = view.refusals.iter().cloned().map(|it| Refusal {
         controller: NodeId(view.node.id),
         attempt: Attempt {

@@ -6,7 +6,7 @@ use kraftd_core::raft;
 use kraftd_core::types::ids::{METADATA_TOPIC, METADATA_TOPIC_ID};
 use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
 
-use super::{only, own_view, text};
+use super::{local_status, only, text};
 
 /// A request for the consensus core, or the response to one for another partition.
 pub(crate) type Decoded<R> = Result<raft::Request, R>;
@@ -61,7 +61,7 @@ pub(crate) fn fetch(
         high_watermark: partition.high_watermark,
         max_wait_ms: request.max_wait_ms,
         max_bytes: request.max_bytes,
-        is_reluctant: own_view::is_marked(&request.unknown_tagged_fields),
+        declines_leadership: local_status::is_marked(&request.unknown_tagged_fields),
     }))
 }
 
@@ -125,8 +125,11 @@ macro_rules! partition {
 
 pub(crate) fn vote(request: m::VoteRequest, cluster_id: &str) -> Decoded<m::VoteResponse> {
     let partition = partition!(request, cluster_id, VoteResponse)?;
-    let kind = match request.unknown_tagged_fields.contains_key(&own_view::TAG) {
-        true => raft::Request::Survey,
+    let kind = match request
+        .unknown_tagged_fields
+        .contains_key(&local_status::TAG)
+    {
+        true => raft::Request::StatusQuery,
         false => raft::Request::Vote,
     };
     Ok(kind(raft::VoteRequest {
@@ -207,8 +210,11 @@ pub(crate) fn describe_quorum(
     };
     if matches!(partitions, [partition] if partition.partition_index == 0) {
         Ok(
-            match request.unknown_tagged_fields.contains_key(&own_view::TAG) {
-                true => raft::Request::DescribeOwnView,
+            match request
+                .unknown_tagged_fields
+                .contains_key(&local_status::TAG)
+            {
+                true => raft::Request::DescribeLocalStatus,
                 false => raft::Request::DescribeQuorum(raft::DescribeQuorumRequest),
             },
         )

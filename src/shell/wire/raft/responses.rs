@@ -6,7 +6,7 @@ use kraftd_core::raft::{self, LeaderHint, RaftError, VoterNode};
 use kraftd_core::types::NodeId;
 use kraftd_core::types::ids::METADATA_TOPIC_ID;
 
-use super::{metadata_topic, own_view, text};
+use super::{local_status, metadata_topic, text};
 
 /// Since this version Fetch names the leader's endpoint. The schema allows it one version earlier,
 /// but Java does not send it there.
@@ -85,7 +85,7 @@ pub(crate) fn fetch(response: &raft::FetchResponse, version: i16) -> m::FetchRes
         .with_topic_id(METADATA_TOPIC_ID)
         .with_partitions(vec![partition]);
     message.responses = vec![topic];
-    message.unknown_tagged_fields = own_view::note_to_fields(response.leader);
+    message.unknown_tagged_fields = local_status::note_to_fields(response.leader);
     message.node_endpoints = endpoints!(
         NodeEndpoint,
         response,
@@ -137,7 +137,7 @@ pub(crate) fn vote(response: &raft::VoteResponse, version: i16) -> m::VoteRespon
 
     let (top, code) = codes(response.error);
     let mut message = m::VoteResponse::default().with_error_code(top);
-    message.unknown_tagged_fields = own_view::to_fields(response.own.as_deref());
+    message.unknown_tagged_fields = local_status::to_fields(response.local_status.as_deref());
     let Some(code) = code else {
         return message;
     };
@@ -165,8 +165,8 @@ macro_rules! simple_response {
             // Older versions have no tagged fields.
             if version >= ENDPOINTS_SINCE {
                 message.unknown_tagged_fields = match response.is_replicating {
-                    true => own_view::mark(),
-                    false => own_view::to_fields(response.own.as_deref()),
+                    true => local_status::mark(),
+                    false => local_status::to_fields(response.local_status.as_deref()),
                 };
             }
             let Some(code) = code else {
@@ -236,7 +236,7 @@ pub(crate) fn describe_quorum(
         Vec::new()
     };
     m::DescribeQuorumResponse::default()
-        .with_unknown_tagged_fields(own_view::to_fields(response.own.as_deref()))
+        .with_unknown_tagged_fields(local_status::to_fields(response.local_status.as_deref()))
         .with_topics(vec![topic])
         .with_nodes(nodes)
 }

@@ -75,7 +75,7 @@ pub(super) fn fetch(id: i32, offset: Offset) -> Request {
         high_watermark: i64::MAX,
         max_wait_ms: 0,
         max_bytes: 1 << 20,
-        is_reluctant: false,
+        declines_leadership: false,
     })
 }
 

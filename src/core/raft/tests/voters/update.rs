@@ -97,7 +97,7 @@ impl Rig {
                     error: RaftError::None,
                     hint,
                     granted: true,
-                    own: None,
+                    local_status: None,
                 };
                 let outcome = Ok(PeerResponse::Response(Response::Vote(vote)));
                 outputs = rig.drive(Input::Answered { call, outcome });
@@ -143,7 +143,7 @@ fn new_leader_reports_no_high_watermark_before_its_own() {
             high_watermark: -1,
             max_wait_ms: 0,
             max_bytes: 1,
-            is_reluctant: false,
+            declines_leadership: false,
         });
         let requests = [fetch, Request::DescribeQuorum(DescribeQuorumRequest)];
         let outputs = requests.map(|it| rig.drive(request(1, it))).concat();

@@ -285,7 +285,7 @@ fn granted(version: i16) -> BytesMut {
             endpoint: None,
         },
         granted: true,
-        own: None,
+        local_status: None,
     };
     let mut body = BytesMut::new();
     let message = crate::wire::raft::responses::vote(&response, version);

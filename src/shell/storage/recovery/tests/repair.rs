@@ -142,12 +142,15 @@ fn recorded_mark_of_one_voter_opens_and_accepts_no_choice() {
     let dir = fixture("kraftd/vote-v3");
     let mut options = options(dir.path());
     let before = open(&options).unwrap().1;
-    let split = before.quorum_state.unwrap().split.unwrap();
-    assert_eq!(split.reach, kraftd_core::types::split::Reach::Voter);
+    let split = before.quorum_state.unwrap().conflict.unwrap();
+    assert_eq!(
+        split.halt_scope,
+        kraftd_core::types::conflict::HaltScope::Voter
+    );
     options.repair.keep_history = Some(split.choices()[1]);
     let after = open(&options).unwrap().1;
     assert_eq!(after.log_end, before.log_end);
-    assert_eq!(after.quorum_state.unwrap().split, Some(split));
+    assert_eq!(after.quorum_state.unwrap().conflict, Some(split));
 }
 
 #[test]
@@ -156,13 +159,13 @@ fn recorded_mark_of_two_histories_opens_and_accepts_each_choice() {
         let dir = fixture("kraftd/vote-v2");
         let mut options = options(dir.path());
         let before = open(&options).unwrap().1;
-        let split = before.quorum_state.unwrap().split.unwrap();
+        let split = before.quorum_state.unwrap().conflict.unwrap();
         assert_eq!((split.sides[0], split.kept), (NodeId(1), None));
         options.node_id = Some(NodeId(1));
         options.repair.keep_history = Some(split.choices()[side]);
         let after = open(&options).unwrap().1;
         assert_eq!(after.log_end, [before.log_end, Offset::ZERO][side]);
-        let kept = after.quorum_state.unwrap().split.unwrap().kept;
+        let kept = after.quorum_state.unwrap().conflict.unwrap().kept;
         assert_eq!(kept, Some(split.sides[side]));
     }
 }
@@ -174,7 +177,7 @@ fn recorded_holder_keeps_its_log_only_for_the_history_that_it_shares() {
         let mut options = options(dir.path());
         let before = open(&options).unwrap().1;
         let state = before.quorum_state.unwrap();
-        let choices = state.split.unwrap().choices();
+        let choices = state.conflict.unwrap().choices();
         assert_eq!(state.history_of, Some(choices[1].node));
         options.repair.keep_history = Some(choices[side]);
         let after = open(&options).unwrap().1;

@@ -146,7 +146,7 @@ fn votes_are_converted_in_every_version() {
         error: RaftError::None,
         hint: hint(),
         granted: true,
-        own: None,
+        local_status: None,
     };
     for version in 0..=2 {
         let message = received(&responses::vote(&response, version), version);
@@ -197,11 +197,11 @@ fn responses_to_epochs_are_encoded_in_every_version() {
         error: RaftError::Partition(ErrorCode::FencedLeaderEpoch),
         hint: hint(),
         is_replicating: true,
-        own: None,
+        local_status: None,
     };
     for version in 0..=1 {
         let begin = received(&responses::begin_quorum_epoch(&response, version), version);
-        let is_marked = own_view::is_marked(&begin.unknown_tagged_fields);
+        let is_marked = local_status::is_marked(&begin.unknown_tagged_fields);
         assert_eq!(is_marked, version >= 1);
         assert_eq!(begin.topics[0].partitions[0].error_code, 74);
         let end = received(&responses::end_quorum_epoch(&response, version), version);
@@ -285,7 +285,7 @@ fn pre_vote() -> raft::VoteRequest {
 
 #[test]
 fn only_a_tagged_pre_vote_arrives_as_a_survey() {
-    for request in [raft::Request::Survey, raft::Request::Vote].map(|kind| kind(pre_vote())) {
+    for request in [raft::Request::StatusQuery, raft::Request::Vote].map(|kind| kind(pre_vote())) {
         let (sent, mut bytes) = (request.clone().into(), bytes::BytesMut::new());
         let old = client_requests::encode(&sent, 1, &mut bytes);
         assert_eq!(old, Err(raft::CallFault::Unsupported));
@@ -298,19 +298,25 @@ fn only_a_tagged_pre_vote_arrives_as_a_survey() {
 
 #[test]
 fn view_in_a_vote_response_arrives_in_every_version() {
-    use raft::Mark;
-    let views = [Mark::None, Mark::Vote, Mark::Copy, Mark::Lost].map(|mark| raft::OwnView {
-        is_unproven: mark == Mark::Copy,
-        is_recovering: mark != Mark::None,
-        mark,
-        ..own_view::decode(&own_view::tests::random_view(1)).unwrap()
+    use raft::LossSeverity;
+    let views = [
+        LossSeverity::None,
+        LossSeverity::Vote,
+        LossSeverity::Copy,
+        LossSeverity::Lost,
+    ]
+    .map(|mark| raft::LocalStatus {
+        is_unproven: mark == LossSeverity::Copy,
+        is_recovering: mark != LossSeverity::None,
+        loss_severity: mark,
+        ..local_status::decode(&local_status::tests::random_view(1)).unwrap()
     });
     for own in views.map(|it| Some(Box::new(it))).into_iter().chain([None]) {
         let response = raft::VoteResponse {
             error: RaftError::None,
             hint: hint(),
             granted: true,
-            own,
+            local_status: own,
         };
         for version in 0..=2 {
             let mut bytes = bytes::BytesMut::new();
@@ -322,7 +328,10 @@ fn view_in_a_vote_response_arrives_in_every_version() {
             else {
                 panic!("v{version} is no vote");
             };
-            assert_eq!((found.granted, &found.own), (true, &response.own));
+            assert_eq!(
+                (found.granted, &found.local_status),
+                (true, &response.local_status)
+            );
         }
     }
 }

@@ -6,14 +6,14 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kraftd_core::raft::{LeaderHint, LeaderNote, Mark, OwnView, RoleName, VoterView};
+use kraftd_core::raft::{LeaderHint, LeaderNote, LocalStatus, LossSeverity, RoleName, VoterView};
 use kraftd_core::records::rpc;
 use kraftd_core::records::wire::{Format, Reader, Wire as _};
 use kraftd_core::types::{
     BrokerNote, Epoch, NodeId, NoteKind, Offset, ReplicaKey, Timestamp, Uuid,
 };
 
-use super::{notes, report, split};
+use super::{conflict, notes, report};
 
 /// "kr" in ASCII. Kafka numbers its tags from 0.
 pub(super) const TAG: i32 = 0x6b72;
@@ -34,7 +34,7 @@ pub(super) fn is_marked(fields: &BTreeMap<i32, Bytes>) -> bool {
 }
 
 /// The tagged fields of a response with this view.
-pub(super) fn to_fields(view: Option<&OwnView>) -> BTreeMap<i32, Bytes> {
+pub(super) fn to_fields(view: Option<&LocalStatus>) -> BTreeMap<i32, Bytes> {
     view.and_then(encode)
         .map(|it| (TAG, it))
         .into_iter()
@@ -42,15 +42,15 @@ pub(super) fn to_fields(view: Option<&OwnView>) -> BTreeMap<i32, Bytes> {
 }
 
 /// The view in the tagged fields of a response.
-pub(super) fn from_fields(fields: &BTreeMap<i32, Bytes>) -> Option<Box<OwnView>> {
+pub(super) fn from_fields(fields: &BTreeMap<i32, Bytes>) -> Option<Box<LocalStatus>> {
     decode(fields.get(&TAG)?).map(Box::new)
 }
 
 /// The tagged fields of a response to Fetch.
 pub(super) fn note_to_fields(note: LeaderNote) -> BTreeMap<i32, Bytes> {
     let message = rpc::LeaderNote {
-        stays: note.stays,
-        birth_ms: note.birth.map_or(-1, |it| it.0),
+        stays: note.wants_to_stay,
+        birth_ms: note.epoch_start_time.map_or(-1, |it| it.0),
         ..Default::default()
     };
     let mut out = Vec::new();
@@ -63,13 +63,13 @@ pub(super) fn note_to_fields(note: LeaderNote) -> BTreeMap<i32, Bytes> {
 pub(super) fn note_from_fields(fields: &BTreeMap<i32, Bytes>) -> LeaderNote {
     let take = |bytes: &Bytes| rpc::LeaderNote::take(&mut Reader::new(bytes), FORMAT).ok();
     let note = fields.get(&TAG).and_then(take).map(|it| LeaderNote {
-        stays: it.stays,
-        birth: (it.birth_ms >= 0).then_some(Timestamp(it.birth_ms)),
+        wants_to_stay: it.stays,
+        epoch_start_time: (it.birth_ms >= 0).then_some(Timestamp(it.birth_ms)),
     });
     note.unwrap_or_default()
 }
 
-fn encode(view: &OwnView) -> Option<Bytes> {
+fn encode(view: &LocalStatus) -> Option<Bytes> {
     let node = |id: NodeId, directory_id, endpoint: &Option<_>, silent_ms: Option<i64>| {
         let (host, port) = endpoint.clone().unwrap_or_default();
         rpc::ViewedNode {
@@ -95,7 +95,7 @@ fn encode(view: &OwnView) -> Option<Bytes> {
         ..Default::default()
     };
     let leader = view.hint.leader.unwrap_or(NodeId::NONE);
-    let mut message = rpc::OwnView {
+    let mut message = rpc::LocalStatus {
         cluster_id: view.cluster_id.clone(),
         node: node(view.key.id, view.key.directory, &None, None),
         role: view.role.to_string(),
@@ -106,12 +106,12 @@ fn encode(view: &OwnView) -> Option<Bytes> {
         log_start_offset: view.log_start.unwrap_or_default().0,
         log_end_offset: view.log_end,
         last_epoch: view.last_epoch.0,
-        mark: view.mark as i8,
+        mark: view.loss_severity as i8,
         is_unproven: view.is_unproven,
-        stamp: view.stamp,
-        splits: split::encode(view),
+        stamp: view.log_incarnation,
+        splits: conflict::encode(view),
         has_members: view.members.is_some(),
-        members: split::encode_members(view),
+        members: conflict::encode_members(view),
         readings: view.readings.clone(),
         wall_ms: view.wall.0,
         voters: view.voters.iter().map(voter).collect(),
@@ -136,10 +136,10 @@ fn encode(view: &OwnView) -> Option<Bytes> {
 }
 
 /// `None` if the bytes are not a valid view: another product may use the same tag.
-pub(super) fn decode(bytes: &[u8]) -> Option<OwnView> {
+pub(super) fn decode(bytes: &[u8]) -> Option<LocalStatus> {
     let mut reader = Reader::new(bytes.get(..BYTES_MAX).unwrap_or(bytes));
-    let message = rpc::OwnView::take(&mut reader, FORMAT).ok()?;
-    let (report, members) = (report::decode(&message), split::decode_members(&message));
+    let message = rpc::LocalStatus::take(&mut reader, FORMAT).ok()?;
+    let (report, members) = (report::decode(&message), conflict::decode_members(&message));
     let node = |it: rpc::ViewedNode| VoterView {
         key: ReplicaKey {
             id: NodeId(it.id),
@@ -161,11 +161,11 @@ pub(super) fn decode(bytes: &[u8]) -> Option<OwnView> {
         note(it.id, kind, it.sentence)
     });
     let split = message.splits.first();
-    Some(OwnView {
+    Some(LocalStatus {
         report,
         readings: message.readings,
-        split: split.map(split::decode),
-        birth: split.and_then(split::decode_birth),
+        conflict: split.map(conflict::decode),
+        epoch_start_time: split.and_then(conflict::decode_birth),
         members,
         topics: split.and_then(|it| it.topics.try_into().ok()),
         cluster_id: message.cluster_id,
@@ -181,14 +181,14 @@ pub(super) fn decode(bytes: &[u8]) -> Option<OwnView> {
         log_start: Some(Offset(message.log_start_offset)).filter(|start| start.0 > 0),
         log_end: message.log_end_offset,
         last_epoch: Epoch(message.last_epoch),
-        mark: match message.mark {
-            0 => Mark::None,
-            1 => Mark::Vote,
-            2 => Mark::Copy,
-            _ => Mark::Lost,
+        loss_severity: match message.mark {
+            0 => LossSeverity::None,
+            1 => LossSeverity::Vote,
+            2 => LossSeverity::Copy,
+            _ => LossSeverity::Lost,
         },
         is_unproven: message.is_unproven,
-        stamp: message.stamp,
+        log_incarnation: message.stamp,
         wall: Timestamp(message.wall_ms),
         voters: message.voters.into_iter().map(node).collect(),
         notes: holds.chain(others).collect(),
@@ -206,7 +206,7 @@ pub(super) mod tests {
 
     pub(crate) fn random_view(seed: u64) -> Vec<u8> {
         let mut bytes = Vec::new();
-        let message = rpc::OwnView::arbitrary(&mut SplitMix::new(seed), FORMAT);
+        let message = rpc::LocalStatus::arbitrary(&mut SplitMix::new(seed), FORMAT);
         message.put(&mut bytes, FORMAT).unwrap();
         bytes
     }

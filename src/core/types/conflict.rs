@@ -1,4 +1,5 @@
-//! The mark of a voter that knows of two histories, and the operator's choice between them.
+//! The stored proof that two voters have conflicting metadata logs, and the operator's choice
+//! between them.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,12 +7,12 @@ use std::str::FromStr;
 use super::{Epoch, NodeId, Timestamp, Uuid};
 
 /// Two voters have logs that cannot become one without the loss of committed records. Voters that
-/// find different proofs agree on the greatest mark.
+/// find different proofs agree on the greatest value, so the order of the fields matters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Split {
+pub struct HistoryConflict {
     /// The one of `sides` whose log the operator has chosen on this node.
     pub kept: Option<NodeId>,
-    pub reach: Reach,
+    pub halt_scope: HaltScope,
     /// The epoch of the proof.
     pub epoch: Epoch,
     /// The time of the proof, which names the incident.
@@ -20,9 +21,9 @@ pub struct Split {
     pub sides: [NodeId; 2],
 }
 
-/// Which voters stop because of a mark.
+/// Which voters halt because of a conflict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Reach {
+pub enum HaltScope {
     /// The voter with the proof has stopped, and does not know the leader's brokers yet.
     Undecided,
     /// Only that voter stops.
@@ -46,10 +47,10 @@ pub struct Member {
     pub is_heard: bool,
 }
 
-impl Reach {
+impl HaltScope {
     /// A broker sets its unknown partitions aside when it starts. So the stop of the quorum saves
     /// nothing once all `holders` of replicas in the stopped history have started in the other one.
-    pub fn of(holders: &[Registration], members: Option<&[Member]>) -> Self {
+    pub fn decide(holders: &[Registration], members: Option<&[Member]>) -> Self {
         let of_holder = |holder: &Registration| {
             let Some(members) = members else {
                 return Self::Undecided;
@@ -71,10 +72,21 @@ impl Reach {
     }
 }
 
-impl Split {
+impl HistoryConflict {
+    /// Whether the operator has not yet chosen a history on the node that has stored this conflict.
+    pub const fn is_unresolved(self) -> bool {
+        self.kept.is_none()
+    }
+
+    /// Whether `node`, in `epoch`, can only have the history that the operator has chosen: it is
+    /// the chosen voter, or the epoch has jumped in the recovery after the choice.
+    pub fn is_chosen(self, node: NodeId, epoch: Epoch) -> bool {
+        self.kept == Some(node) || epoch >= self.epoch.least_jump()
+    }
+
     /// Whether all voters wait for the operator.
     pub fn awaits_choice(self) -> bool {
-        self.kept.is_none() && self.reach == Reach::Quorum
+        self.kept.is_none() && self.halt_scope == HaltScope::Quorum
     }
 
     pub fn choices(self) -> [Choice; 2] {
@@ -83,7 +95,7 @@ impl Split {
     }
 }
 
-impl fmt::Display for Split {
+impl fmt::Display for HistoryConflict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [first, second] = self.sides;
         write!(
@@ -97,7 +109,7 @@ impl fmt::Display for Split {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Choice {
     pub node: NodeId,
-    /// See [`Split::found`].
+    /// See [`HistoryConflict::found`].
     pub found: Timestamp,
 }
 
