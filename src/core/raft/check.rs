@@ -13,57 +13,76 @@
 
 use crate::types::{Epoch, Offset};
 
+/// The values of a node that the invariants are about.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct State {
+pub(super) struct CheckedState {
     pub(super) epoch: Epoch,
+    /// The log start offset.
     pub(super) start: Offset,
+    /// The end offset of the newest snapshot.
     pub(super) snapshot: Option<Offset>,
     pub(super) high_watermark: Option<Offset>,
     pub(super) durable_end: Offset,
+    /// The log end offset.
     pub(super) end: Offset,
-    pub(super) is_only_voter: bool,
+    pub(super) leads_as_only_voter: bool,
     /// The epoch that this node leads, with its first offset.
-    pub(super) led: Option<(Epoch, Offset)>,
+    pub(super) led_epoch: Option<(Epoch, Offset)>,
 }
 
-impl State {
+impl CheckedState {
+    /// Whether the offsets have the order that the invariants demand.
     fn is_valid(&self) -> bool {
         let is_start_covered = match self.snapshot {
             Some(snapshot) => self.start <= snapshot,
             None => self.start == Offset::ZERO,
         };
+
         is_start_covered
             && (self.high_watermark.is_none() || self.snapshot <= self.high_watermark)
             && self.high_watermark <= Some(self.end)
-            && (!self.is_only_voter || self.high_watermark <= Some(self.durable_end))
+            && (!self.leads_as_only_voter || self.high_watermark <= Some(self.durable_end))
             && (self.start..=self.end).contains(&self.durable_end)
     }
 
+    /// Whether one input may change this state into `next`.
     fn may_become(&self, next: &Self) -> bool {
+        let moves_forward = next.epoch >= self.epoch
+            && next.start >= self.start
+            && next.high_watermark >= self.high_watermark;
+
         let is_restarted = next.start > self.start && next.start == next.end;
         let is_truncated = next.end < self.end && next.durable_end == next.end;
-        let same_epoch_led = self.led.zip(next.led).filter(|(old, new)| old.0 == new.0);
-        next.epoch >= self.epoch
-            && next.start >= self.start
-            && next.high_watermark >= self.high_watermark
-            && (is_restarted
-                || is_truncated
-                || (next.durable_end >= self.durable_end && next.end >= self.end))
-            && self.high_watermark.max(self.snapshot) <= Some(next.end)
-            && same_epoch_led.is_none_or(|(old, new)| old == new)
-            && (next.snapshot == self.snapshot
-                || (next.snapshot > self.snapshot && next.snapshot <= next.high_watermark))
+        let keeps_records = next.durable_end >= self.durable_end && next.end >= self.end;
+        let keeps_committed_records = self.high_watermark.max(self.snapshot) <= Some(next.end);
+
+        let keeps_epoch_start = match (self.led_epoch, next.led_epoch) {
+            (Some((epoch, start)), Some((next_epoch, next_start))) if epoch == next_epoch => {
+                start == next_start
+            }
+            _ => true,
+        };
+
+        let is_new_snapshot_valid =
+            next.snapshot > self.snapshot && next.snapshot <= next.high_watermark;
+
+        moves_forward
+            && (keeps_records || is_restarted || is_truncated)
+            && keeps_committed_records
+            && keeps_epoch_start
+            && (next.snapshot == self.snapshot || is_new_snapshot_valid)
     }
 }
 
+/// Checks the state after each input, and its change since the previous input.
 #[derive(Debug, Default)]
-pub(super) struct Invariants {
-    previous: Option<State>,
+pub(super) struct InvariantChecker {
+    previous: Option<CheckedState>,
 }
 
-impl Invariants {
+impl InvariantChecker {
     /// Panics if an invariant is violated: that is a bug, and a restart is safer than continuing.
-    pub(super) fn check(&mut self, state: State) {
+    pub(super) fn check(&mut self, state: CheckedState) {
         let previous = self.previous.replace(state);
         assert!(
             state.is_valid() && previous.is_none_or(|previous| previous.may_become(&state)),
@@ -76,18 +95,18 @@ impl Invariants {
 mod tests {
     use super::*;
 
-    const LEADER: State = State {
+    const LEADER: CheckedState = CheckedState {
         epoch: Epoch(5),
         start: Offset(10),
         snapshot: Some(Offset(20)),
         high_watermark: Some(Offset(30)),
         durable_end: Offset(40),
         end: Offset(50),
-        is_only_voter: false,
-        led: Some((Epoch(5), Offset(25))),
+        leads_as_only_voter: false,
+        led_epoch: Some((Epoch(5), Offset(25))),
     };
 
-    fn changed(change: fn(&mut State)) -> State {
+    fn changed(change: fn(&mut CheckedState)) -> CheckedState {
         let mut state = LEADER;
         change(&mut state);
         state
@@ -96,12 +115,12 @@ mod tests {
     #[test]
     fn offsets_out_of_order_are_invalid() {
         assert!(LEADER.is_valid());
-        let changes: [fn(&mut State); 7] = [
+        let changes: [fn(&mut CheckedState); 7] = [
             |it| it.start = Offset(21),
             |it| it.snapshot = None,
             |it| it.snapshot = Some(Offset(31)),
             |it| it.high_watermark = Some(Offset(51)),
-            |it| (it.is_only_voter, it.high_watermark) = (true, Some(Offset(41))),
+            |it| (it.leads_as_only_voter, it.high_watermark) = (true, Some(Offset(41))),
             |it| it.durable_end = Offset(9),
             |it| it.durable_end = Offset(51),
         ];
@@ -112,22 +131,22 @@ mod tests {
 
     #[test]
     fn state_moves_back_only_by_a_truncation_of_uncommitted_records() {
-        let allowed: [fn(&mut State); 3] = [
+        let allowed: [fn(&mut CheckedState); 3] = [
             |it| (it.durable_end, it.end) = (Offset(30), Offset(30)),
-            |it| (it.epoch, it.led) = (Epoch(6), Some((Epoch(6), Offset(50)))),
+            |it| (it.epoch, it.led_epoch) = (Epoch(6), Some((Epoch(6), Offset(50)))),
             |it| it.snapshot = Some(Offset(30)),
         ];
         for next in allowed.map(changed) {
             assert!(LEADER.may_become(&next), "{next:?}");
         }
-        let forbidden: [fn(&mut State); 9] = [
+        let forbidden: [fn(&mut CheckedState); 9] = [
             |it| it.epoch = Epoch(4),
             |it| it.start = Offset(9),
             |it| it.high_watermark = Some(Offset(29)),
             |it| it.durable_end = Offset(39),
             |it| it.end = Offset(49),
             |it| (it.durable_end, it.end) = (Offset(29), Offset(29)),
-            |it| it.led = Some((Epoch(5), Offset(26))),
+            |it| it.led_epoch = Some((Epoch(5), Offset(26))),
             |it| it.snapshot = Some(Offset(19)),
             |it| it.snapshot = Some(Offset(31)),
         ];

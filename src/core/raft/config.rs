@@ -1,10 +1,10 @@
-//! The settings of a node, and what follows from them alone.
+//! The static config of a node, and what follows from it alone.
 
 use super::messages::{Endpoint, RaftError, VoterNode};
 use super::output::{Peer, PeerName};
 use crate::types::{ErrorCode, ReplicaKey};
 
-/// Settings of a node.
+/// The part of a node's static config that consensus needs.
 #[derive(Clone, Debug)]
 pub struct RaftConfig {
     /// This node: its id and the id of its metadata log directory.
@@ -18,7 +18,7 @@ pub struct RaftConfig {
     pub fetch_timeout_ms: u64,
     /// `controller.quorum.election.backoff.max.ms`
     pub election_backoff_ms_max: u64,
-    /// `controller.quorum.voters`, with nil directories. Used until there is a voter record.
+    /// `controller.quorum.voters`, without directory ids. It applies until the log has a voter set.
     pub static_voters: Vec<VoterNode>,
     /// `controller.quorum.bootstrap.servers`
     pub bootstrap: Vec<(String, u16)>,
@@ -32,13 +32,14 @@ pub struct RaftConfig {
     pub snapshot_bytes_max: u32,
     /// `controller.quorum.auto.join.enable`
     pub auto_join: bool,
-    /// Supported range of kraft.version, both inclusive.
+    /// The lowest and the highest kraft.version that this node supports.
     pub kraft_versions: (u16, u16),
-    /// Seed of the random timeouts.
+    /// The seed for this process's random timeouts.
     pub seed: u64,
 }
 
 impl RaftConfig {
+    /// The value of the cluster id field in this node's requests.
     pub(super) fn request_cluster_id(&self) -> Option<String> {
         Some(self.cluster_id.clone())
     }
@@ -49,6 +50,7 @@ impl RaftConfig {
         first.map_or("", |(name, _, _)| name)
     }
 
+    /// Rejects a request of another cluster. As in Kafka, a request without a cluster id passes.
     pub(super) fn check_cluster(&self, cluster_id: Option<&str>) -> Result<(), RaftError> {
         match cluster_id {
             Some(id) if id != self.cluster_id => {
@@ -65,12 +67,16 @@ impl RaftConfig {
 
     /// The bootstrap servers other than this node.
     pub(super) fn bootstrap_peers(&self) -> Vec<Peer> {
-        let own = &self.endpoints;
+        let is_local = |host: &str, port: u16| {
+            let mut endpoints = self.endpoints.iter();
+            endpoints.any(|(_, local_host, local_port)| local_host == host && *local_port == port)
+        };
+
         let servers = self.bootstrap.iter().enumerate();
         servers
-            .filter(|(_, (host, port))| !own.iter().any(|(_, h, p)| h == host && p == port))
-            .map(|(at, (host, port))| Peer {
-                name: PeerName::Bootstrap(at),
+            .filter(|(_, (host, port))| !is_local(host, *port))
+            .map(|(index, (host, port))| Peer {
+                name: PeerName::Bootstrap(index),
                 host: host.clone(),
                 port: *port,
             })
@@ -78,12 +84,12 @@ impl RaftConfig {
     }
 
     /// The time that the transfer of one response should take at most.
-    pub(super) fn part_target_ms(&self) -> u64 {
+    pub(super) fn transfer_target_ms(&self) -> u64 {
         self.fetch_timeout_ms.min(self.request_timeout_ms) / 2
     }
 
-    /// The correct entry of this node in the voter set.
-    pub(super) fn own_entry(&self) -> VoterNode {
+    /// The entry that this node should have in the voter set.
+    pub(super) fn local_voter_entry(&self) -> VoterNode {
         VoterNode {
             key: self.node,
             endpoints: self.endpoints.clone(),
@@ -91,19 +97,21 @@ impl RaftConfig {
         }
     }
 
-    /// Whether this node's entry in the voter set is correct. The order of the endpoints does not
-    /// matter.
+    /// Whether `entry` has this node's current key, endpoints and versions. The order of the
+    /// endpoints does not matter.
     pub(super) fn is_entry_current(&self, entry: &VoterNode) -> bool {
         let endpoints = &self.endpoints;
         entry.key == self.node
             && entry.kraft_versions == self.kraft_versions
-            && (entry.endpoints == *endpoints || sorted(&entry.endpoints) == sorted(endpoints))
+            && (entry.endpoints == *endpoints
+                || in_canonical_order(&entry.endpoints) == in_canonical_order(endpoints))
     }
 }
 
-fn sorted(endpoints: &[Endpoint]) -> Vec<Endpoint> {
-    let each = endpoints.iter();
-    let mut sorted: Vec<Endpoint> = each
+/// The endpoints with their listener names in upper case, sorted.
+fn in_canonical_order(endpoints: &[Endpoint]) -> Vec<Endpoint> {
+    let mut sorted: Vec<Endpoint> = endpoints
+        .iter()
         .map(|(name, host, port)| (name.to_uppercase(), host.clone(), *port))
         .collect();
     sorted.sort_unstable();

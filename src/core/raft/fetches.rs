@@ -1,123 +1,137 @@
-//! The part of fetching that spans roles: a node without a leader fetches to find one, and any
-//! response can name another leader. `follower/` has what the leader's responses do to the log.
+//! Sends fetches, and passes their responses on (KIP-595, KIP-630).
+//!
+//! This part of fetching spans roles: a node without a leader fetches to find one, and any response
+//! can name another leader. `follower/` applies the leader's responses to the log.
 
-use super::calls::backoff::Setback;
+use super::calls::backoff::BackoffCause;
 use super::calls::{Call, CallKind};
+use super::follower::download::SnapshotPart;
 use super::input::LoadedSnapshot;
 use super::machine::Raft;
-use super::messages::{
-    FetchRequest, FetchResponse, FetchSnapshotResponse, FetchedBatch, RaftError, Request,
-};
+use super::messages::{FetchRequest, FetchResponse, FetchSnapshotResponse, FetchedBatch, Request};
 use super::output::{Peer, PeerName};
 use super::roles::Role;
 use super::step::Step;
 use crate::types::{Instant, OffsetAndEpoch};
 
 impl Raft {
-    /// Fetches from the leader. During its backoff, another node may know a newer leader.
-    pub(super) fn fetch_next(&mut self, step: &mut Step) {
+    /// Sends a follower's next Fetch or FetchSnapshot to its leader.
+    pub(super) fn fetch_from_leader(&mut self, step: &mut Step) {
+        // While this node backs off from its leader, another node may know a newer leader.
         let now = step.now.instant;
-        match self.leader_peer() {
-            Some(leader) if !self.calls.is_backing_off(leader.name, now) => {
-                let is_ready = self.calls.is_free(leader.name, now) && self.log.is_durable();
-                if is_ready && !self.continue_download(&leader, step) {
-                    self.send_fetch(leader, step);
-                }
-            }
-            _ => self.find_leader(step),
+        let leader = match self.leader_peer() {
+            Some(leader) if !self.calls.is_backing_off(leader.name, now) => leader,
+            _ => return self.fetch_to_find_leader(step),
+        };
+
+        // A fetch acknowledges all records below its offset, so they must be durable first.
+        if !self.calls.can_send_to(leader.name, now) || !self.log.is_durable() {
+            return;
+        }
+
+        let replica = self.extensions.fetching_replica(&self.config);
+        let is_downloading = match self.as_follower() {
+            Some(mut follower) => follower.continue_download(&leader, replica, step),
+            None => false,
+        };
+        if !is_downloading {
+            self.send_fetch(leader, step);
         }
     }
 
     /// Sends a fetch to a random voter or bootstrap server, whose response names the leader.
-    pub(super) fn find_leader(&mut self, step: &mut Step) {
-        let is_fetch = |kind| matches!(kind, CallKind::Fetch | CallKind::FetchSnapshot(..));
-        if self.calls.any(is_fetch) || !self.log.is_durable() {
+    pub(super) fn fetch_to_find_leader(&mut self, step: &mut Step) {
+        // The receiver may be the leader, so this fetch is an acknowledgement too.
+        if self.calls.has_open_fetch() || !self.log.is_durable() {
             return;
         }
-        let now = step.now.instant;
+
+        let voters = self.voters.peers(&self.config).into_iter();
         let mut peers = self.config.bootstrap_peers();
-        peers.extend(
-            self.voters
-                .peers(&self.config)
-                .into_iter()
-                .map(|(_, peer)| peer),
-        );
-        peers.retain(|peer| self.calls.is_free(peer.name, now));
-        let picked = self.rng.below(peers.len() as u64) as usize;
-        if picked < peers.len() {
-            self.send_fetch(peers.swap_remove(picked), step);
+        peers.extend(voters.map(|(_, peer)| peer));
+        peers.retain(|peer| self.calls.can_send_to(peer.name, step.now.instant));
+
+        let index = self.rng.below(peers.len() as u64) as usize;
+        if index < peers.len() {
+            self.send_fetch(peers.swap_remove(index), step);
         }
     }
 
+    /// Fetches from the end of the local log. The leader compares that end and its epoch with its
+    /// own log.
     fn send_fetch(&mut self, peer: Peer, step: &mut Step) {
-        let tip = self.log.tip();
+        let now = step.now.instant;
+        let peer_name = peer.name;
+        let log_end = self.log.end_and_epoch();
         let wait_ms = self.fetch_wait_ms();
-        let committed = self.fetching.reported_commit(&self.log);
+        let high_watermark = self.fetching.high_watermark_to_report(&self.log);
         let bytes_max = self
             .fetching
-            .begin_fetch(peer.name, tip, &self.config, step.now.instant);
+            .begin_fetch(peer_name, log_end, &self.config, now);
+
         let request = Request::Fetch(FetchRequest {
             cluster_id: self.config.request_cluster_id(),
-            replica: self.replica_key(),
+            replica: self.extensions.fetching_replica(&self.config),
             current_leader_epoch: self.epoch.0,
-            fetch_offset: tip.offset.0,
-            last_fetched_epoch: tip.epoch.0,
-            high_watermark: committed.map_or(-1, |offset| offset.0),
+            fetch_offset: log_end.offset.0,
+            last_fetched_epoch: log_end.epoch.0,
+            high_watermark: high_watermark.map_or(-1, |offset| offset.0),
             max_wait_ms: wait_ms.into(),
             max_bytes: i32::try_from(bytes_max).unwrap_or(i32::MAX),
-            declines_leadership: self.avoids_leading() || self.loss().is_some(),
+            declines_leadership: self.extensions.declines_leadership(),
         });
-        let name = peer.name;
         self.send(peer, CallKind::Fetch, request.into(), step);
+
         if let Some(mut follower) = self.as_follower() {
-            follower.fetch_sent(name, wait_ms, step.now.instant);
+            follower.on_fetch_sent(peer_name, wait_ms, now);
         }
     }
 
-    /// Returns false if there is no snapshot to fetch.
-    fn continue_download(&mut self, leader: &Peer, step: &mut Step) -> bool {
-        let replica = self.replica_key();
-        self.as_follower()
-            .is_some_and(|mut it| it.fetch_snapshot_part(leader, replica, step))
-    }
-
-    pub(super) fn fetch_received(
+    /// Applies a fetch response to the log, if it comes from the leader and is still current.
+    pub(super) fn on_fetch_response(
         &mut self,
         call: Call,
         response: &FetchResponse,
         batches: Vec<FetchedBatch>,
         step: &mut Step,
     ) {
-        self.fetching
-            .measure_fetch(&batches, &self.config, step.now.instant);
+        let now = step.now.instant;
+        self.fetching.measure_fetch(&batches, &self.config, now);
         if !self.accept_leader_response(call, response.error, &response.hint, step) {
             return;
         }
-        let (history, committed) = (self.check_history(response), self.log.high_watermark());
+
+        let history_check = self.extensions.check_fetch_response(self.state(), response);
+        let old_high_watermark = self.log.high_watermark();
         let Some(mut follower) = self.as_follower() else {
             return;
         };
         if !follower.end_fetch(call.peer, &batches) {
             return;
         }
-        let result = history.and_then(|()| follower.replicate(call.peer, response, batches, step));
-        self.note_commit_since(committed);
+        let result = match history_check {
+            Ok(()) => follower.replicate(call.peer, response, batches, step),
+            Err(rejection) => Err(rejection),
+        };
+        self.report_commit_to_extensions(old_high_watermark);
+
         match result {
             Ok(()) => {
-                self.leader_responded(step);
+                self.on_leader_response(now);
                 self.continue_takeover(response, step);
             }
-            Err(why) => {
-                self.check_rejection(why, response, step);
-                // The proof of two histories ends the role.
+            // A rejected response does not restart the fetch timeout. If it proves conflicting
+            // logs, this node halts, and is no longer a follower.
+            Err(rejection) => {
+                self.on_fetch_rejected(rejection, response, step);
                 if let Some(mut follower) = self.as_follower() {
-                    follower.reject(call.peer, why, step);
+                    follower.reject_response(call.peer, rejection, step);
                 }
             }
         }
     }
 
-    pub(super) fn snapshot_response_received(
+    pub(super) fn on_fetch_snapshot_response(
         &mut self,
         call: Call,
         response: FetchSnapshotResponse,
@@ -126,67 +140,68 @@ impl Raft {
         let CallKind::FetchSnapshot(id, position) = call.kind else {
             return;
         };
+        let now = step.now.instant;
         self.fetching
-            .measure_part(&response, &self.config, step.now.instant);
+            .measure_snapshot_part(&response, &self.config, now);
+
         if !self.accept_leader_response(call, response.error, &response.hint, step) {
-            if is_permanent(response.error) {
+            // A retry would fail too. Kafka 4.4 responds with a top-level UNKNOWN_SERVER_ERROR if
+            // the snapshot is deleted, or if the position is after its end.
+            if BackoffCause::from_error_code(response.error.code()) == BackoffCause::Lasting {
                 self.calls
-                    .back_off_after(Setback::Transient, call.peer, &self.config, step);
+                    .back_off_after(BackoffCause::Transient, call.peer, &self.config, step);
                 self.fetching.abandon_download(id, &self.config, step);
             }
-        } else if let Some(mut follower) = self.as_follower()
-            && follower.accept_part(call.peer, (id, position), response, step)
-        {
-            self.leader_responded(step);
+            return;
+        }
+
+        let Some(mut follower) = self.as_follower() else {
+            return;
+        };
+        let requested = SnapshotPart { id, position };
+        if follower.accept_snapshot_part(call.peer, requested, response, step) {
+            self.on_leader_response(now);
         }
     }
 
-    /// See [`super::Input::SnapshotLoaded`].
-    pub(super) fn snapshot_loaded(&mut self, loaded: LoadedSnapshot, step: &mut Step) {
+    /// The state machine has loaded a snapshot of the leader, so the log continues from its end.
+    pub(super) fn on_snapshot_loaded(&mut self, loaded: LoadedSnapshot, step: &mut Step) {
         let id = loaded.id;
         self.fetching.end_download(id);
-        match self.accepts_snapshot(id) {
-            true => self.log.load_snapshot(loaded, &mut self.voters, step),
-            false => {
-                tracing::warn!(%id, role = self.role.name().as_str(), "Ignored a loaded snapshot")
-            }
+
+        // The role or the log may have changed while the snapshot was loading.
+        if self.accepts_snapshot(id) {
+            self.log.load_snapshot(loaded, &mut self.voters, step);
+        } else {
+            tracing::warn!(%id, role = self.role.name().as_str(), "Ignored a loaded snapshot");
         }
     }
 
-    /// See [`crate::raft::Input::SnapshotFailed`].
-    pub(super) fn snapshot_failed(&mut self, id: OffsetAndEpoch, step: &Step) {
-        if self.fetching.end_download(id)
-            && let Role::Follower(role) = &self.role
-        {
-            self.calls.back_off_after(
-                Setback::Lasting,
-                PeerName::Node(role.leader),
-                &self.config,
-                step,
-            );
+    /// The fetched snapshot was invalid. The next fetch, after a backoff, gets a new offer.
+    pub(super) fn on_snapshot_invalid(&mut self, id: OffsetAndEpoch, step: &Step) {
+        let was_downloading = self.fetching.end_download(id);
+        if was_downloading && let Role::Follower(follower) = &self.role {
+            let leader = PeerName::Node(follower.leader);
+            self.calls
+                .back_off_after(BackoffCause::Lasting, leader, &self.config, step);
         }
     }
 
-    /// The leader sent a usable response: resets the fetch timeout.
-    pub(super) fn leader_responded(&mut self, step: &mut Step) {
-        self.recovery.leader_seen = Some(step.now.instant);
-        let deadline = self.fetch_deadline(step.now.instant);
-        if let Role::Follower(role) = &mut self.role {
-            role.leader_responded(deadline);
+    /// The leader has sent a usable response, which restarts the fetch timeout (KIP-595).
+    pub(super) fn on_leader_response(&mut self, now: Instant) {
+        self.extensions.on_leader_response(now);
+
+        let deadline = self.fetch_deadline(now);
+        if let Role::Follower(follower) = &mut self.role {
+            follower.on_leader_response(deadline);
         }
     }
 
-    /// The leader had no fetch to respond to until now.
+    /// Restarts a follower's fetch timeout without a response, because no fetch was open.
     pub(super) fn restart_fetch_timeout(&mut self, now: Instant) {
         let deadline = self.fetch_deadline(now);
-        if let Role::Follower(role) = &mut self.role {
-            role.deadline = deadline;
+        if let Role::Follower(follower) = &mut self.role {
+            follower.deadline = deadline;
         }
     }
-}
-
-/// Whether another FetchSnapshot would fail, too. Kafka 4.4 responds with a top-level
-/// UNKNOWN_SERVER_ERROR if the snapshot is deleted or the position is after its end.
-fn is_permanent(error: RaftError) -> bool {
-    Setback::of_error(error.code()) == Setback::Lasting
 }

@@ -23,7 +23,7 @@ pub enum Input {
     WakeUp,
     /// The write with this token is on stable storage.
     Written(Token),
-    /// Records of the leader's state machine.
+    /// The leader's state machine wants these records to be appended.
     Propose(Proposal),
     /// This node's state machine wrote a snapshot.
     SnapshotWritten(OffsetAndEpoch),
@@ -38,24 +38,24 @@ pub enum Input {
         call: CallId,
         outcome: Result<PeerResponse, CallFault>,
     },
-    /// The connection for this request is one step further: lookup, handshake or login.
+    /// The connection for this request has completed its name lookup, handshake or authentication.
     Connecting(CallId),
     /// More bytes of the response to this request arrived, but not the last ones.
     Receiving(CallId),
-    /// A connection to this node is open.
+    /// A connection to another controller is open.
     PeerFound {
         peer: NodeId,
-        /// Whether it supports the pre-vote (KIP-996, Vote v2).
+        /// Whether that controller supports the pre-vote (KIP-996, Vote v2).
         pre_vote: bool,
     },
-    /// The node closed or refused a connection: its process has probably stopped.
+    /// Another controller has closed or refused a connection, so its process has probably stopped.
     PeerLost { peer: NodeId },
-    /// A connection to the node failed in another way. The node may still run.
+    /// A connection to another controller has failed in another way. That controller may still run.
     PeerUnreachable { peer: NodeId },
     /// The bytes of [`super::Output::WriteSnapshotPart`] are on disk.
     SnapshotPartWritten {
         id: OffsetAndEpoch,
-        /// Size of the partial file.
+        /// The size of the partial file.
         end: u64,
     },
     /// The fetched snapshot is invalid and was deleted.
@@ -71,21 +71,23 @@ pub enum Input {
     PreferLeading(bool),
     /// The state machine has applied what the quorum had committed, so it could lead at once.
     CaughtUp,
-    /// The log has a topic. Needed only while [`super::Raft::is_unused_sole_voter`].
+    /// The state machine has found a topic in the log. This input is needed only while
+    /// [`super::Raft::is_unused_sole_voter`].
     HasTopics,
-    /// The brokers that have replicas according to the log, if [`super::Raft::needs_brokers_with_replicas`].
+    /// The brokers that have replicas according to the log. This input is needed only while
+    /// [`super::Raft::needs_brokers_with_replicas`].
     BrokersWithReplicas(Vec<Registration>),
-    /// The state machine cannot continue as leader. Another node takes over after a pause.
+    /// The state machine cannot continue as leader. Another node takes over after a backoff.
     Resign,
     /// Transfer leadership: the process is about to stop.
     Shutdown,
 }
 
-/// A snapshot of another node.
+/// A snapshot of the leader that the state machine has loaded.
 #[derive(Clone, Debug)]
 pub struct LoadedSnapshot {
     pub id: OffsetAndEpoch,
-    /// kraft.version and voters; empty at kraft.version 0.
+    /// The snapshot's kraft.version and voter set; empty at kraft.version 0.
     pub control: Vec<ControlRecord>,
 }
 
@@ -94,8 +96,9 @@ pub struct LoadedSnapshot {
 #[derive(Clone, Debug)]
 pub struct Proposal {
     pub epoch: Epoch,
+    /// The offset of the first record.
     pub first: Offset,
-    /// Exclusive.
+    /// The offset after the last record.
     pub end: Offset,
     pub batches: Bytes,
 }

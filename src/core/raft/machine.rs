@@ -2,155 +2,131 @@
 
 use std::collections::VecDeque;
 
-use super::boot::{Boot, Start};
+use super::boot::{Boot, InitialRole};
 use super::calls::Calls;
-use super::check::Invariants;
+use super::check::InvariantChecker;
 use super::config::RaftConfig;
-use super::election::avoidance::Avoidance;
-use super::election::preference::Preference;
-use super::follower::state::Fetching;
+use super::extensions::Extensions;
+use super::follower::state::FetchState;
 use super::input::Input;
-use super::leader::state::Leader;
 use super::log::Log;
-use super::messages::{LeaderHint, Response, UNKNOWN_DIRECTORY};
-use super::output::{Output, Peer, QuorumState};
-use super::recovery::state::Recovery;
+use super::messages::{Response, UNKNOWN_DIRECTORY};
+use super::output::{Output, QuorumState};
+use super::protocol_state::ProtocolState;
 use super::roles::{Role, Unattached};
 use super::step::Step;
 use super::voters::Voters;
 use crate::types::{Epoch, Instant, Now, SplitMix};
 
-/// Limit of the inputs that wait for a write of the election state.
-const DEFERRED_MAX: usize = 10_000;
+/// At most this many inputs wait for a write of the election state. Further requests are rejected.
+const DEFERRED_INPUTS_MAX: usize = 10_000;
 
-/// The consensus core of one node. See [the contract](super).
+/// The consensus state machine of one node. See [the contract](super).
 #[derive(Debug)]
 pub struct Raft {
     pub(super) config: RaftConfig,
+    /// The source of random timeouts. It is seeded, so that a simulated run can be repeated.
     pub(super) rng: SplitMix,
+    /// The current leader epoch, which Raft's paper calls the term.
     pub(super) epoch: Epoch,
     pub(super) role: Role,
     pub(super) log: Log,
     pub(super) voters: Voters,
-    pub(super) recovery: Recovery,
-    started: bool,
-    /// Inputs that wait until the election state is written.
-    deferred: VecDeque<Input>,
-    pub(super) fetching: Fetching,
+    /// The open requests to other nodes.
     pub(super) calls: Calls,
-    pub(super) elections: FailedElections,
-    pub(super) avoidance: Avoidance,
-    pub(super) preference: Preference,
-    /// See `newcomer.rs`.
-    pub(super) newcomer: Option<Newcomer>,
-    /// The last epoch whose leader has connected to this process, and named it as a voter.
-    pub(super) announced_in: Option<Epoch>,
-    /// Rejected claims of leadership.
-    pub(super) false_leaders: u64,
+    /// The state of this node's fetches and snapshot downloads.
+    pub(super) fetching: FetchState,
+    pub(super) failed_elections: FailedElections,
+    /// How many claims of leadership this node has rejected, because it knew another leader.
+    pub(super) rejected_leader_claims: u64,
+    /// Set once the process is about to stop.
     pub(super) shutdown: Option<Shutdown>,
-    invariants: Invariants,
+    /// The state of everything that kraftd adds to KRaft.
+    pub(super) extensions: Extensions,
+    /// Whether [`Self::handle`] has been called.
+    has_started: bool,
+    /// Inputs that wait until the election state is on disk.
+    deferred: VecDeque<Input>,
+    invariants: InvariantChecker,
 }
 
-/// Elections that failed, to space out the next ones and to log repeated ones at debug.
+/// Counts failed elections, to lengthen the backoff and to log repeated attempts only at DEBUG.
 #[derive(Debug, Default)]
 pub(super) struct FailedElections {
-    /// Lost in a row.
-    pub(super) lost: u32,
-    /// The epoch in which this node found no majority, until it finds a leader.
-    pub(super) without_majority: Option<Epoch>,
-    /// The last role change repeats an earlier one.
+    /// How many elections this node has lost since it last had a leader.
+    pub(super) lost_in_a_row: u32,
+    /// The epoch in which no majority granted this node's pre-vote, until it finds a leader.
+    pub(super) epoch_without_majority: Option<Epoch>,
+    /// Whether the last role change only repeated an earlier attempt.
     pub(super) is_repeated: bool,
-    pub(super) slow: SlowRounds,
 }
 
-/// The rounds of elections since the last commit; see `slow_rounds.rs`.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct SlowRounds {
-    /// When this node last voted, for itself or for another.
-    pub(super) voted_at: Option<Instant>,
-    pub(super) extra_ms: u64,
-    /// The epoch of the last vote with a slow write, and the end of this write.
-    pub(super) late_vote: Option<(Epoch, Instant)>,
-}
-
-/// A sole voter, which may have been formatted by mistake.
-#[derive(Debug)]
-pub(super) struct Newcomer {
-    /// The bootstrap servers that have not answered yet.
-    pub(super) waiting: Vec<Peer>,
-    /// The node stands at this time at the latest. `None` once it has stood.
-    pub(super) deadline: Option<Instant>,
-    pub(super) has_topics: bool,
-}
-
-/// The shutdown of the process.
+/// The progress of a graceful shutdown.
 #[derive(Debug)]
 pub(super) struct Shutdown {
     /// The process stops at this time at the latest.
     pub(super) deadline: Instant,
-    /// This node was the leader: another node has to take over first.
+    /// This node was the leader when the shutdown began, so it waits for a successor.
     pub(super) was_leader: bool,
-    /// [`Output::MayStop`] was sent.
-    pub(super) is_ready: bool,
+    /// Whether [`Output::MayStop`] has been emitted.
+    pub(super) may_stop: bool,
 }
 
 impl Raft {
-    /// `next_wakeup` returns `now` until the first [`Self::handle`].
+    /// Restores a node from its state on disk. It does nothing until the first [`Self::handle`],
+    /// which [`Self::next_wakeup`] requests at once.
     pub fn new(config: RaftConfig, boot: Boot, now: Instant) -> Self {
         let log = Log::open(&boot, config.seed.cast_signed());
-        let mut preference = Preference::default();
-        preference.past_terms_ms = boot.terms_ms(config.node.id);
-        let loss = boot.quorum_state.as_ref().and_then(|state| state.loss);
-        let recover = |options| Recovery::new(loss, options, log.end(), now);
-        let mut recovery = boot.recovery.map(recover).unwrap_or_default();
-        recovery.split = boot.quorum_state.as_ref().and_then(|state| state.conflict);
-        recovery.history_of = boot
-            .quorum_state
-            .as_ref()
-            .and_then(|state| state.history_of);
-        recovery.former_voters = boot.former_voters;
-        recovery.clocks.written = boot.written;
+        let voters = Voters::new(config.static_voters.clone(), boot.control.clone());
+
+        // The first role depends on whether the extensions let this node lead. So they are created
+        // with a placeholder, which `restore_role` replaces.
+        let role = Role::Unattached(Unattached {
+            leader: None,
+            voted: None,
+            deadline: Instant::NEVER,
+        });
+        let state = ProtocolState {
+            config: &config,
+            epoch: Epoch(0),
+            role: &role,
+            log: &log,
+            voters: &voters,
+            is_stopping: false,
+        };
+        let extensions = Extensions::new(state, &boot, now);
+
         let mut raft = Self {
             rng: SplitMix::new(config.seed),
-            epoch: Epoch(0),
-            role: Role::Unattached(Unattached {
-                leader: None,
-                voted: None,
-                deadline: Instant::NEVER,
-            }),
-            voters: Voters::new(config.static_voters.clone(), boot.control),
             config,
+            epoch: Epoch(0),
+            role,
             log,
-            recovery,
-            started: false,
-            deferred: VecDeque::new(),
-            fetching: Fetching::default(),
+            voters,
             calls: Calls::default(),
-            elections: FailedElections::default(),
-            avoidance: Avoidance::default(),
-            preference,
-            newcomer: None,
-            announced_in: None,
-            false_leaders: 0,
+            fetching: FetchState::default(),
+            failed_elections: FailedElections::default(),
+            rejected_leader_claims: 0,
             shutdown: None,
-            invariants: Invariants::default(),
+            extensions,
+            has_started: false,
+            deferred: VecDeque::new(),
+            invariants: InvariantChecker::default(),
         };
-        if boot.is_unused {
-            raft.begin_run_check();
-        }
-        raft.resume(boot.quorum_state.unwrap_or_default(), now);
-        raft.note_newcomer();
+        raft.restore_role(boot.quorum_state.unwrap_or_default(), now);
         raft
     }
 
-    /// Takes the first epoch and role from the stored state.
-    fn resume(&mut self, mut disk: QuorumState, now: Instant) {
-        disk.epoch = disk.epoch.max(Epoch(0));
-        // Whether the node is eligible depends on the epoch.
-        self.epoch = disk.epoch.max(self.log.last_epoch());
-        let election_deadline = self.election_deadline(now);
-        let start = Start {
-            own: self.config.node,
+    /// Sets the first epoch and role from the election state on disk.
+    fn restore_role(&mut self, mut stored: QuorumState, now: Instant) {
+        stored.epoch = stored.epoch.max(Epoch(0));
+
+        // The epoch is set first, because eligibility and the deadlines depend on it.
+        self.epoch = stored.epoch.max(self.log.last_epoch());
+        let election_deadline = self.draw_election_deadline(now);
+
+        let initial = InitialRole {
+            local_key: self.config.node,
             log: &self.log,
             voters: &self.voters,
             is_eligible: self.is_eligible(),
@@ -158,118 +134,128 @@ impl Raft {
             fetch_deadline: self.fetch_deadline(now),
             resigned_deadline: self.resigned_deadline(election_deadline, now),
         };
-        (self.epoch, self.role) = start.role(disk);
+        (self.epoch, self.role) = initial.select(stored);
     }
 
     /// Handles one input. See [the contract](super) for the execution of the outputs.
     pub fn handle(&mut self, now: Now, input: Input, outputs: &mut Vec<Output>) {
-        let mut quorum_changed = !self.started;
-        if !self.started {
-            self.started = true;
-            self.step(now, None, outputs);
+        let mut quorum_changed = !self.has_started;
+        if !self.has_started {
+            self.has_started = true;
+            self.run_step(now, None, outputs);
         }
-        let was_saving = self.log.writes().is_saving();
-        quorum_changed |= self.step(now, Some(input), outputs);
-        while !self.log.writes().is_saving()
+
+        let was_saving = self.is_saving_state();
+        quorum_changed |= self.run_step(now, Some(input), outputs);
+
+        // If the input has completed the write of the election state, the deferred inputs follow,
+        // until one of them starts the next write.
+        while !self.is_saving_state()
             && let Some(input) = self.deferred.pop_front()
         {
-            quorum_changed |= self.step(now, Some(input), outputs);
+            quorum_changed |= self.run_step(now, Some(input), outputs);
         }
+
         // Timers come after the deferred inputs: a timer may start the next write, and a series of
         // writes would block the inputs, even a shutdown.
-        if was_saving && !self.log.writes().is_saving() {
-            quorum_changed |= self.step(now, Some(Input::WakeUp), outputs);
+        if was_saving && !self.is_saving_state() {
+            quorum_changed |= self.run_step(now, Some(Input::WakeUp), outputs);
         }
+
         if quorum_changed {
-            self.report_quorum(outputs);
+            self.report_quorum_change(outputs);
         }
-        self.invariants.check(self.state());
+        self.invariants.check(self.checked_state());
     }
 
     /// When to call [`Self::handle`] with [`Input::WakeUp`] at the latest.
     pub fn next_wakeup(&self) -> Instant {
-        if !self.started {
+        if !self.has_started {
             return Instant(0);
         }
-        // `handle` checks the timers after the write.
-        if self.log.writes().is_saving() {
+        // `handle` checks the timers when the write of the election state completes.
+        if self.is_saving_state() {
             return Instant::NEVER;
         }
-        let shutdown = self
-            .shutdown
-            .as_ref()
-            .map_or(Instant::NEVER, |it| it.deadline);
-        if self.stands_aside() {
-            return self.calls.deadline().min(shutdown);
+
+        let shutdown = self.shutdown.as_ref();
+        let shutdown_deadline = shutdown.map_or(Instant::NEVER, |shutdown| shutdown.deadline);
+        let deadline = self.calls.deadline().min(shutdown_deadline);
+
+        // A halted node ignores the timers of its role.
+        if self.extensions.is_halted() {
+            return deadline;
         }
-        let handover = |it: &Leader| it.handover_deadline(&self.log, &self.config);
-        self.role
-            .deadline()
-            .min(self.calls.deadline())
+
+        let slow_disk_deadline = self.leadership().map_or(Instant::NEVER, |leader| {
+            leader.slow_disk_deadline(&self.log, &self.config)
+        });
+        deadline
+            .min(self.role.deadline())
             .min(self.fetching.deadline())
-            .min(self.probe_deadline())
-            .min(self.leadership().map_or(Instant::NEVER, handover))
-            .min(self.avoidance.deadline())
-            .min(self.preference.deadline())
-            .min(self.look_deadline())
-            .min(shutdown)
+            .min(slow_disk_deadline)
+            .min(self.extensions.deadline(self.state()))
     }
 
-    fn report_quorum(&mut self, outputs: &mut Vec<Output>) {
+    fn report_quorum_change(&mut self, outputs: &mut Vec<Output>) {
         outputs.push(Output::QuorumChanged);
+
         let wanted = self.wanted_connections();
-        outputs.extend(self.calls.keep_open(wanted));
+        outputs.extend(self.calls.update_connections(wanted));
     }
 
-    /// `input` is `None` in the first step. Returns whether the quorum has changed.
-    fn step(&mut self, now: Now, input: Option<Input>, outputs: &mut Vec<Output>) -> bool {
+    /// Processes or defers one input, and then does the work that has become possible. `input` is
+    /// `None` in the first step of the process. Returns whether role, epoch, leader or voters have
+    /// changed.
+    fn run_step(&mut self, now: Now, input: Option<Input>, outputs: &mut Vec<Output>) -> bool {
         let mut step = Step::new(now);
         match input {
             None => self.start(&mut step),
-            Some(input) if self.log.writes().is_saving() && must_wait(&input) => {
+            Some(input) if self.is_saving_state() && must_wait_for_election_state(&input) => {
                 self.defer(input, &mut step);
             }
             Some(input) => self.process(input, &mut step),
         }
         self.follow_up(&mut step);
+
         let quorum_changed = step.quorum_changed;
-        self.finish(step, outputs);
+        self.emit_outputs(step, outputs);
         quorum_changed
     }
 
     fn start(&mut self, step: &mut Step) {
-        self.log_split("this node has stored the proof");
-        self.pause_after_crash(step.now.instant);
-        self.check_recovery(step);
-        self.begin_look(step.now.instant);
-        if !self.looks_around() {
-            self.stand_if_alone(step);
+        self.start_extensions(step);
+
+        if !self.extensions.is_discovering() {
+            self.start_election_if_only_voter(step);
         }
     }
 
-    /// The only voter needs no election timeout.
-    pub(super) fn stand_if_alone(&mut self, step: &mut Step) {
-        let is_alone = self.is_eligible() && self.voters.is_only(self.config.node);
-        if is_alone && !matches!(self.role, Role::Candidate(_)) {
+    /// The only voter of a quorum has no rival, so it does not wait for an election timeout.
+    pub(super) fn start_election_if_only_voter(&mut self, step: &mut Step) {
+        let is_only_voter = self.is_eligible() && self.state().is_only_voter();
+        if is_only_voter && !matches!(self.role, Role::Candidate(_)) {
             self.start_election(step, "started as the only voter");
         }
     }
 
+    /// Queues an input until the election state is on disk.
     fn defer(&mut self, input: Input, step: &mut Step) {
         match input {
             Input::Request {
                 ticket,
                 ref listener,
                 ref request,
-            } if let Some(response) = self.respond_without_disk(listener, request, step) => {
+            } if let Some(response) = self.response_despite_slow_disk(listener, request, step) => {
                 step.local.push(Output::Reply { ticket, response });
             }
             Input::Request {
                 ticket, request, ..
-            } if self.deferred.len() >= DEFERRED_MAX => {
+            } if self.deferred.len() >= DEFERRED_INPUTS_MAX => {
                 let response = Response::busy(&request);
                 step.local.push(Output::Reply { ticket, response });
             }
+            // `handle` checks the timers after the write in any case.
             Input::WakeUp => {}
             // Each deferred input may start a write; a shutdown waits for one write only.
             Input::Shutdown => self.deferred.push_front(input),
@@ -277,164 +263,151 @@ impl Raft {
         }
     }
 
-    /// Work that may have become possible in this step.
+    /// Does the work that an input has made possible. It runs at the end of every step, so a
+    /// handler only records a fact, such as a vote, and this function draws the consequences.
+    ///
+    /// No write of the election state begins or ends during this function. But each stage can
+    /// change that state in memory, so later stages test again whether it is still durable.
     fn follow_up(&mut self, step: &mut Step) {
-        // In every step, so that code that changes the log need not care about the role.
+        // 1. All later stages need the current voters. An append, a truncation or a snapshot may
+        //    have changed them.
         if self.voters.take_changed() {
-            self.membership_changed(step);
+            self.on_eligibility_or_voters_changed(step);
         }
-        if !self.log.writes().is_saving() {
-            self.check_recovery(step);
+
+        // 2. The extensions can change the epoch and whether this node may lead, so they come
+        //    before any vote is counted. They wait during a write, like the inputs.
+        if !self.is_saving_state() {
+            self.advance_extensions(step);
         }
-        if !self.log.writes().is_saving() && self.is_state_saved() {
-            self.check_takeover(step);
-        }
-        if !self.log.writes().is_saving() {
-            self.continue_look(step);
-            self.decide_reach(None, step);
-        }
+
+        // 3. A pre-vote promises nothing, so it is counted even if the state is not durable.
         self.count_pre_votes(step);
-        self.check_search(step);
-        if !self.log.writes().is_saving() && self.is_state_saved() {
+        self.count_silent_leader_pre_votes(step);
+
+        // 4. A candidate's vote for itself counts only once it is durable.
+        if !self.is_saving_state() && self.is_state_durable() {
             self.count_votes(step);
-            if let Role::Leader(role) = &self.role
-                && role.epoch_start().is_none()
-                && self.is_state_saved()
-            {
+
+            // 5. A winner appends only once its leadership is durable. Otherwise it could lead the
+            //    same epoch again after a restart.
+            let is_new_leader = self
+                .leadership()
+                .is_some_and(|leader| leader.epoch_start().is_none());
+            if is_new_leader && self.is_state_durable() {
                 self.begin_epoch(step);
             }
-            if self.is_halted_by_conflict() {
-                self.request_marks(step);
-            } else if self.awaits_run() {
-                self.request_runs(step);
-            } else if self.is_state_saved() {
-                self.send_probes(step);
+
+            // 6. Requests come after all role changes, because a role change discards the open
+            //    requests. Each peer takes one request at a time, so the rare requests of the
+            //    extensions go first. Other nodes may learn only of an epoch that is durable.
+            self.send_extension_requests(step);
+            if !self.extensions.is_halted() && self.is_state_durable() {
                 self.send_requests(step);
             }
         }
+
+        // 7. Whether the process may stop depends on the final role.
         self.stop_if_ready(step);
     }
 
-    /// This node has stored that it leads.
+    /// Appends the first batch of the epoch that this node has won.
     fn begin_epoch(&mut self, step: &mut Step) {
-        let first = self.log.end();
-        self.lead(step, |it, step| it.begin_epoch(step));
-        // An unproven leader keeps its mark until it has committed the gap that follows.
-        let end = match self.leads_unproven() {
-            true => self.log.end(),
-            false => first,
-        };
-        self.recovery.leader_end = Some((self.epoch, end));
+        let epoch_start = self.log.end();
+        self.with_leader(step, |leader, step| leader.begin_epoch(step));
+
+        let (extensions, state, _) = self.lend();
+        extensions.on_epoch_begun(state, epoch_start);
     }
 
-    /// Whether the current election state is on disk.
-    fn is_state_saved(&self) -> bool {
+    /// Whether a write of the election state is in progress.
+    fn is_saving_state(&self) -> bool {
+        self.log.writes().is_saving()
+    }
+
+    /// Whether the election state in memory equals the one on disk.
+    pub(super) fn is_state_durable(&self) -> bool {
         self.log.writes().saved() == Some(&self.election_state())
     }
 
-    /// Emits the outputs of a step. If the election state has changed, the external ones wait for
-    /// its write.
-    fn finish(&mut self, step: Step, outputs: &mut Vec<Output>) {
+    /// Emits the outputs of a step. If the step has changed epoch, vote or leader, this function
+    /// emits a write of the election state, and attaches all messages for other nodes to it. So no
+    /// node learns of a vote that a crash could undo (KIP-595).
+    fn emit_outputs(&mut self, step: Step, outputs: &mut Vec<Output>) {
         outputs.extend(step.local);
-        // During a write, no input can cause an output that depends on the new state.
-        if self.log.writes().is_saving() || self.is_state_saved() {
-            return outputs.extend(step.external);
+
+        // During a write, the inputs that could reveal the new state are deferred.
+        if self.is_saving_state() || self.is_state_durable() {
+            outputs.extend(step.external);
+            return;
         }
+
         let state = self.election_state();
-        outputs.push(self.log.save(state, step.external, step.now.instant));
+        let write = self
+            .log
+            .save_election_state(state, step.external, step.now.instant);
+        outputs.push(write);
     }
 
-    /// Whether this node may become the leader.
-    pub(super) fn is_eligible(&self) -> bool {
-        self.recovery.supports(self.log.position())
-            && !self.is_stopping()
-            && !self.stands_aside()
-            && self.epoch.has_next()
-            && (self.voters.find(self.config.node).is_some() || self.is_removal_uncommitted())
-    }
-
-    /// Whether this node was a voter before the newest voter set, which may be uncommitted. It may
-    /// be the only node with that record. If it did not start elections, no node could win one: the
-    /// others need its vote, and their logs are shorter. (Kafka's controllers are stuck then.)
-    fn is_removal_uncommitted(&self) -> bool {
-        let known = self.log.known_commit();
-        self.voters
-            .changed_at()
-            .filter(|at| Some(*at) >= known)
-            .is_some_and(|at| self.voters.find_at(at, self.config.node).is_some())
-    }
-
-    /// A random time between one and two election timeouts from `now` (KIP-595).
-    pub(super) fn election_deadline(&mut self, now: Instant) -> Instant {
-        let jitter = self.rng.below(self.config.election_timeout_ms);
-        self.if_eligible(now.plus_ms(self.config.election_timeout_ms + jitter))
-    }
-
-    pub(super) fn fetch_deadline(&self, now: Instant) -> Instant {
-        self.if_eligible(now.plus_ms(self.config.fetch_timeout_ms))
-    }
-
-    fn if_eligible(&self, deadline: Instant) -> Instant {
-        match self.is_eligible() {
-            true => deadline,
-            false => Instant::NEVER,
-        }
-    }
-
-    /// The content of `quorum-state`.
+    /// The state that must survive a restart: the content of the file `quorum-state`.
     fn election_state(&self) -> QuorumState {
-        let kraft_version = self.voters.kraft_version();
-        let own = self.config.node;
-        let mut voted = self.role.voted(own);
-        let mut voters = Vec::new();
-        if kraft_version == 0 {
-            voters = self.voters.ids();
-            if let Some(key) = &mut voted {
-                key.directory = UNKNOWN_DIRECTORY;
+        let mut state = QuorumState {
+            epoch: self.epoch,
+            leader: self.leader(),
+            voted: self.voted(),
+            kraft_version: self.voters.kraft_version(),
+            ..QuorumState::default()
+        };
+
+        // The file's format for a static quorum lists the voters, and has no directory ids.
+        if state.kraft_version == 0 {
+            state.voters = self.voters.ids();
+            if let Some(voted) = &mut state.voted {
+                voted.directory = UNKNOWN_DIRECTORY;
             }
         }
-        QuorumState {
+
+        self.extensions.add_durable_state(&mut state);
+        state
+    }
+
+    /// A read-only view of the standard protocol's state.
+    pub(super) fn state(&self) -> ProtocolState<'_> {
+        ProtocolState {
+            config: &self.config,
             epoch: self.epoch,
-            leader: self.role.leader(own.id),
-            voted,
-            voters,
-            kraft_version,
-            loss: self.recovery.loss,
-            conflict: self.recovery.split,
-            history_of: self.recovery.history_of,
+            role: &self.role,
+            log: &self.log,
+            voters: &self.voters,
+            is_stopping: self.shutdown.is_some(),
         }
     }
 
-    /// The leader, with its endpoint on `listener`.
-    pub(super) fn hint(&self, listener: &str) -> LeaderHint {
-        let own = self.config.node.id;
-        let leader = self.role.leader(own);
-        let endpoints = match leader {
-            Some(id) if id == own => {
-                return self
-                    .voters
-                    .hint_as_leader(&self.config, self.epoch, listener);
-            }
-            Some(id) => match self.role.leader_endpoints() {
-                [] => self.voters.endpoints(id),
-                known => known,
-            },
-            None => &[],
+    /// Borrows the extensions for a change, beside the view that they read and the table of open
+    /// requests through which they send.
+    pub(super) fn lend(&mut self) -> (&mut Extensions, ProtocolState<'_>, &mut Calls) {
+        let state = ProtocolState {
+            config: &self.config,
+            epoch: self.epoch,
+            role: &self.role,
+            log: &self.log,
+            voters: &self.voters,
+            is_stopping: self.shutdown.is_some(),
         };
-        LeaderHint::new(leader, self.epoch, endpoints, listener)
+        (&mut self.extensions, state, &mut self.calls)
     }
 }
 
 /// Whether an input waits while the election state is being written, because it could change the
 /// state again or reveal it to other nodes.
-fn must_wait(input: &Input) -> bool {
+fn must_wait_for_election_state(input: &Input) -> bool {
     matches!(
         input,
         Input::Request { .. }
             | Input::Answered { .. }
             | Input::PeerLost { .. }
             | Input::PeerUnreachable { .. }
-            // It must not overtake the loss of the connection before it.
+            // A new connection must not overtake the loss of the previous one.
             | Input::PeerFound { .. }
             | Input::UpgradeKraftVersion(_)
             | Input::Resign

@@ -1,18 +1,21 @@
 //! Requests and responses between controllers, and the control records in the metadata log.
 //!
-//! Values that come from a peer are unchecked where a field says "raw".
+//! A field whose comment says "unchecked" has the value that the peer has sent, whatever it is.
 
 use bytes::Bytes;
 
-use super::recovery::loss::LossSeverity;
+use super::loss::LossSeverity;
 use super::role_name::RoleName;
 use crate::types::BrokerNote;
 use crate::types::conflict::{HistoryConflict, Member};
 use crate::types::report::NodeReport;
 use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid};
 
-/// Listener name, host and port.
+/// An address of a node: the name of a listener, with its host and port.
 pub(super) type Endpoint = (String, String, u16);
+
+/// The epoch of a log's last record, and the log's end offset. Votes compare logs in this order.
+pub(super) type LogPosition = (Epoch, Offset);
 
 /// The directory id that means "not known".
 pub(super) const UNKNOWN_DIRECTORY: Uuid = Uuid::nil();
@@ -21,14 +24,14 @@ pub(super) const UNKNOWN_DIRECTORY: Uuid = Uuid::nil();
 #[derive(Clone, Debug)]
 pub enum Request {
     Vote(VoteRequest),
-    /// A pre-vote that kraftd answers with [`VoteResponse::own`] instead.
+    /// A pre-vote with a tagged field. kraftd responds with its status instead of a pre-vote.
     StatusQuery(VoteRequest),
     BeginQuorumEpoch(BeginQuorumEpochRequest),
     EndQuorumEpoch(EndQuorumEpochRequest),
     Fetch(FetchRequest),
     FetchSnapshot(FetchSnapshotRequest),
     DescribeQuorum(DescribeQuorumRequest),
-    /// DescribeQuorum, with [`DescribeQuorumResponse::own`].
+    /// DescribeQuorum with a tagged field. kraftd adds its status to the response.
     DescribeLocalStatus,
     AddVoter(AddVoterRequest),
     RemoveVoter(RemoveVoterRequest),
@@ -39,22 +42,22 @@ pub enum Request {
 #[derive(Clone, Debug)]
 pub enum PeerRequest {
     Raft(Request),
-    /// ApiVersions.
+    /// An ApiVersions request.
     Versions,
 }
 
-/// Vote (KIP-595, KIP-996).
+/// A request for a vote (KIP-595) or a pre-vote (KIP-996).
 #[derive(Clone, Debug)]
 pub struct VoteRequest {
     /// Requests without a cluster id are accepted; those of another cluster are rejected.
     pub cluster_id: Option<String>,
-    /// The receiver; `None` below v1.
+    /// The voter that the request is addressed to; `None` in version 0.
     pub voter: Option<ReplicaKey>,
-    /// The directory is nil below v1.
+    /// The node that wants the vote. Its directory id is nil in version 0.
     pub candidate: ReplicaKey,
     /// The candidate's epoch: the next one for a vote, the current one for a pre-vote.
     pub epoch: Epoch,
-    /// Epoch of the candidate's last record.
+    /// The epoch of the candidate's last record.
     pub last_epoch: Epoch,
     /// The candidate's log end, exclusive.
     pub last_offset: Offset,
@@ -69,32 +72,72 @@ impl VoteRequest {
         directory: UNKNOWN_DIRECTORY,
     };
 
-    /// Whether it only prepares a takeover, and promises nothing.
+    /// The end of the candidate's log, as votes compare it.
+    pub(super) const fn log_position(&self) -> LogPosition {
+        (self.last_epoch, self.last_offset)
+    }
+
+    /// Whether the request only prepares the takeover of a voter that prefers to lead. Such a poll
+    /// has no candidate and an empty log.
     pub fn is_takeover_poll(&self) -> bool {
-        let log = (self.last_epoch, self.last_offset);
-        !self.pre_vote && self.candidate == Self::NO_CANDIDATE && log == (Epoch(0), Offset::ZERO)
+        let has_empty_log = self.log_position() == (Epoch(0), Offset::ZERO);
+        !self.pre_vote && self.candidate == Self::NO_CANDIDATE && has_empty_log
     }
 }
 
-/// BeginQuorumEpoch (KIP-595).
+impl Request {
+    /// A status query that changes nothing even on a Java controller, because its epoch is
+    /// outdated. That controller responds with its epoch and leader.
+    pub(super) const fn status_query_in_epoch_0(
+        cluster_id: Option<String>,
+        receiver: Option<ReplicaKey>,
+    ) -> Self {
+        Self::StatusQuery(VoteRequest {
+            cluster_id,
+            voter: receiver,
+            candidate: VoteRequest::NO_CANDIDATE,
+            epoch: Epoch(0),
+            last_epoch: Epoch(0),
+            last_offset: Offset::ZERO,
+            pre_vote: true,
+        })
+    }
+}
+
+impl From<Request> for PeerRequest {
+    fn from(request: Request) -> Self {
+        Self::Raft(request)
+    }
+}
+
+/// Another node's statement, in a request or a response, that `leader` leads `epoch`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LeaderClaim {
+    pub(super) epoch: Epoch,
+    pub(super) leader: NodeId,
+    /// Whether that leader itself says that it still leads, with BeginQuorumEpoch.
+    pub(super) is_from_running_leader: bool,
+}
+
+/// The request with which a leader announces its epoch to a voter (KIP-595).
 #[derive(Clone, Debug)]
 pub struct BeginQuorumEpochRequest {
     pub cluster_id: Option<String>,
-    /// The receiver; `None` below v1.
+    /// The voter that the request is addressed to; `None` in version 0.
     pub voter: Option<ReplicaKey>,
     pub leader_id: NodeId,
     pub epoch: Epoch,
-    /// The leader's endpoints; empty below v1.
+    /// The leader's endpoints; empty in version 0.
     pub endpoints: Vec<Endpoint>,
 }
 
-/// EndQuorumEpoch (KIP-595).
+/// The request with which a leader tells the voters that it has resigned (KIP-595).
 #[derive(Clone, Debug)]
 pub struct EndQuorumEpochRequest {
     pub cluster_id: Option<String>,
     pub leader_id: NodeId,
     pub epoch: Epoch,
-    /// The successors, most caught up first; directories are nil below v1.
+    /// The preferred successors, most caught up first. Their directory ids are nil in version 0.
     pub preferred: Vec<ReplicaKey>,
 }
 
@@ -102,68 +145,84 @@ pub struct EndQuorumEpochRequest {
 #[derive(Clone, Debug)]
 pub struct FetchRequest {
     pub cluster_id: Option<String>,
-    /// Id -1 is a reader that is no replica. The directory is nil below v17.
+    /// The sender. Id -1 is a reader that is no replica. The directory id is nil below version 17.
     pub replica: ReplicaKey,
-    /// Raw.
+    /// The sender's current epoch; unchecked.
     pub current_leader_epoch: i32,
-    /// Log end of the replica. Raw.
+    /// The sender's log end; unchecked.
     pub fetch_offset: i64,
-    /// Epoch of the replica's last record. Raw.
+    /// The epoch of the sender's last record; unchecked.
     pub last_fetched_epoch: i32,
     /// The high watermark that the replica knows; `i64::MAX` below v18 (KIP-1166).
     pub high_watermark: i64,
-    /// Raw.
+    /// How long the leader may wait for new records; unchecked.
     pub max_wait_ms: i32,
-    /// At least one batch is sent, however large. Raw.
+    /// The size limit of the records; unchecked. One batch is sent even if it is larger.
     pub max_bytes: i32,
-    /// The replica wants no handover: it avoids leading, or it recovers. Only kraftd says so.
+    /// Whether the sender wants no handover of the leadership, because it avoids leading or
+    /// recovers. Only kraftd sends this tagged field.
     pub declines_leadership: bool,
 }
 
-/// FetchSnapshot (KIP-630).
+impl FetchRequest {
+    /// Whether this is the fetch with which a voter of an older kraftd asks for the current epoch,
+    /// after it has lost its vote.
+    pub(super) fn is_epoch_probe(&self) -> bool {
+        self.replica.id == NodeId::NONE && self.current_leader_epoch == 0
+    }
+
+    /// Whether this is the fetch with which a recovering voter asks for the leader's log end.
+    pub(super) fn is_log_end_probe(&self) -> bool {
+        self.fetch_offset == i64::MAX
+    }
+}
+
+/// A replica's request for a part of the leader's snapshot (KIP-630).
 #[derive(Clone, Debug)]
 pub struct FetchSnapshotRequest {
     pub cluster_id: Option<String>,
     pub replica: ReplicaKey,
-    /// Raw.
+    /// The sender's current epoch; unchecked.
     pub current_leader_epoch: i32,
+    /// The snapshot's end offset and epoch.
     pub id: OffsetAndEpoch,
-    /// First byte. Raw.
+    /// The position of the first byte to send; unchecked.
     pub position: i64,
-    /// Raw.
+    /// How many bytes to send at most; unchecked.
     pub max_bytes: i32,
 }
 
-/// AddRaftVoter (KIP-853).
+/// An AddRaftVoter request (KIP-853).
 #[derive(Clone, Debug)]
 pub struct AddVoterRequest {
     pub cluster_id: Option<String>,
-    /// Raw.
+    /// How long the client waits for the response; unchecked.
     pub timeout_ms: i32,
-    /// Raw: the id may be negative, the directory nil.
+    /// The node to add; unchecked, so its id may be negative, and its directory id nil.
     pub voter: ReplicaKey,
     pub endpoints: Vec<Endpoint>,
-    /// Respond after the commit, not after the append; always true below v1.
+    /// Whether the leader responds after the commit, not after the append; always true in version
+    /// 0.
     pub ack_when_committed: bool,
 }
 
-/// RemoveRaftVoter (KIP-853).
+/// A RemoveRaftVoter request (KIP-853).
 #[derive(Clone, Debug)]
 pub struct RemoveVoterRequest {
     pub cluster_id: Option<String>,
-    /// Raw.
+    /// The voter to remove; unchecked.
     pub voter: ReplicaKey,
 }
 
-/// UpdateRaftVoter (KIP-853).
+/// The request with which a voter updates its own entry in the voter set (KIP-853).
 #[derive(Clone, Debug)]
 pub struct UpdateVoterRequest {
     pub cluster_id: Option<String>,
-    /// Raw.
+    /// The sender's current epoch; unchecked.
     pub current_leader_epoch: i32,
     pub voter: ReplicaKey,
     pub endpoints: Vec<Endpoint>,
-    /// Supported range of kraft.version, both inclusive. Raw.
+    /// The lowest and the highest kraft.version that the voter supports; unchecked.
     pub kraft_versions: (i16, i16),
 }
 
@@ -171,7 +230,7 @@ pub struct UpdateVoterRequest {
 #[derive(Clone, Copy, Debug)]
 pub struct DescribeQuorumRequest;
 
-/// A response, with its records or snapshot bytes.
+/// A response to a [`Request`], including its records or snapshot bytes.
 #[derive(Clone, Debug)]
 pub enum Response {
     Vote(VoteResponse),
@@ -185,22 +244,22 @@ pub enum Response {
     UpdateVoter(UpdateVoterResponse),
 }
 
-/// A response of another node.
+/// A response that this node has received from another node.
 #[derive(Clone, Debug)]
 pub enum PeerResponse {
     Response(Response),
-    /// Fetch after validation: `batches` replaces the records of `response`.
+    /// A fetch response whose records the driver has validated. `batches` replaces those records.
     Fetch {
         response: FetchResponse,
         /// The whole and intact batches; offsets ascend without overlap.
         batches: Vec<FetchedBatch>,
     },
-    /// ApiVersions.
+    /// The response to ApiVersions.
     Versions {
-        /// Supported range of kraft.version, both inclusive.
+        /// The lowest and the highest kraft.version that the node supports.
         kraft_versions: Option<(u16, u16)>,
     },
-    /// ApiVersions without the APIs of a voter, as a broker sends it.
+    /// A response to ApiVersions that lacks the APIs of a voter, as a broker sends it.
     NoController,
 }
 
@@ -213,19 +272,20 @@ pub enum CallFault {
     Silent,
     /// The node does not support a sufficient version of the request.
     Unsupported,
-    /// The response is invalid, or the node rejected the login.
+    /// The response is invalid, or the node rejected this node's credentials.
     Garbage,
 }
 
-/// A batch of the leader's log.
+/// A record batch from the leader's log.
 #[derive(Clone, Debug)]
 pub struct FetchedBatch {
+    /// The offset of the first record.
     pub first: Offset,
-    /// Exclusive.
+    /// The offset after the last record.
     pub end: Offset,
     pub epoch: Epoch,
     pub time: Timestamp,
-    /// The control records in [`ControlRecord`], if it is a control batch.
+    /// The batch's LeaderChange, KRaftVersion and Voters records, each with its offset.
     pub control: Vec<(Offset, ControlRecord)>,
     pub bytes: Bytes,
 }
@@ -233,7 +293,7 @@ pub struct FetchedBatch {
 /// Control records of the metadata log (KIP-595, KIP-853).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ControlRecord {
-    /// First record of an epoch.
+    /// The first record of an epoch.
     LeaderChange {
         leader: NodeId,
         voters: Vec<NodeId>,
@@ -249,25 +309,25 @@ pub enum ControlRecord {
 pub struct VoterNode {
     pub key: ReplicaKey,
     pub endpoints: Vec<Endpoint>,
-    /// Supported range of kraft.version, both inclusive.
+    /// The lowest and the highest kraft.version that the voter supports.
     pub kraft_versions: (u16, u16),
 }
 
-/// The leader as a response names it.
+/// The current epoch and leader, which every Raft response reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LeaderHint {
     pub leader: Option<NodeId>,
-    /// Epoch of the responding node.
+    /// The epoch of the responding node.
     pub epoch: Epoch,
     /// Host and port of the leader on the listener that received the request.
     pub endpoint: Option<(String, u16)>,
 }
 
-/// The place of an error in a raft response.
+/// The error code of a Raft response, and whether it is top-level or belongs to the partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RaftError {
     None,
-    /// The response has no partition.
+    /// A top-level error. Such a response has no partition, and so names no epoch or leader.
     Top(ErrorCode),
     Partition(ErrorCode),
 }
@@ -275,7 +335,7 @@ pub enum RaftError {
 impl RaftError {
     pub(super) const NOT_LEADER: Self = Self::Partition(ErrorCode::NotLeaderOrFollower);
 
-    pub(super) fn of(result: Result<(), Self>) -> Self {
+    pub(super) fn from_result(result: Result<(), Self>) -> Self {
         result.err().unwrap_or(Self::None)
     }
 
@@ -288,160 +348,166 @@ impl RaftError {
     }
 }
 
-/// Vote.
+/// The response to a request for a vote or a pre-vote.
 #[derive(Clone, Debug)]
 pub struct VoteResponse {
     pub error: RaftError,
     pub hint: LeaderHint,
     pub granted: bool,
-    /// Only from kraftd: for [`Request::StatusQuery`], for a poll, and with an unproven vote or a split.
+    /// The status of a kraftd node. It is attached for a status query or a takeover poll, to an
+    /// unproven vote, and while the node knows of a conflict or checks a restore.
     pub local_status: Option<Box<LocalStatus>>,
 }
 
-/// BeginQuorumEpoch and EndQuorumEpoch.
+/// The response to BeginQuorumEpoch or EndQuorumEpoch.
 #[derive(Clone, Debug)]
 pub struct SimpleResponse {
     pub error: RaftError,
     pub hint: LeaderHint,
-    /// Only from kraftd: the follower still receives or writes the response to its last fetch.
+    /// Whether the follower still receives or writes the response to its last fetch. Only kraftd
+    /// sends this tagged field.
     pub is_replicating: bool,
-    /// Only from kraftd, if it has an [`LocalStatus::split`].
+    /// The status of a kraftd node that knows of a conflict, or checks a restore.
     pub local_status: Option<Box<LocalStatus>>,
 }
 
-/// Fetch.
+/// The response to a fetch of the metadata partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchResponse {
     pub error: RaftError,
     pub hint: LeaderHint,
-    /// -1 while unknown.
+    /// The responding node's high watermark; -1 while it is unknown.
     pub high_watermark: i64,
     pub log_start: Offset,
-    /// The replica's log diverges: the largest epoch that is not above its last one, with the end.
+    /// Set if the replica's log diverges: the leader's largest epoch that is not above the
+    /// replica's last one, with its end offset.
     pub diverging: Option<OffsetAndEpoch>,
     /// The replica has to fetch this snapshot first.
     pub snapshot: Option<OffsetAndEpoch>,
-    /// Whole batches, as on disk. The driver reads them.
+    /// Whole record batches, as they are on disk. The driver reads them.
     pub records: Bytes,
+    /// The tagged field that a kraftd leader adds for voters.
     pub leader: LeaderNote,
 }
 
 /// What a kraftd leader adds to its responses to the fetches of voters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LeaderNote {
-    /// No voter should take over from it.
+    /// Whether a voter that prefers to lead must leave this leader in place.
     pub wants_to_stay: bool,
     /// When the epoch of the replica's last record began, if the leader's log shows that.
     pub epoch_start_time: Option<Timestamp>,
 }
 
-/// FetchSnapshot.
+/// The response to FetchSnapshot.
 #[derive(Clone, Debug)]
 pub struct FetchSnapshotResponse {
     pub error: RaftError,
     pub hint: LeaderHint,
     pub id: OffsetAndEpoch,
-    /// `None` with an error. The driver reads it.
+    /// The requested bytes, which the driver reads; `None` with an error.
     pub slice: Option<SnapshotSlice>,
 }
 
-/// Bytes of a snapshot file. The numbers are raw.
+/// A part of a snapshot file. In a received response, its numbers are unchecked.
 #[derive(Clone, Debug, Default)]
 pub struct SnapshotSlice {
     /// Size of the whole file.
     pub size: i64,
     /// Position of `bytes` in the file.
     pub position: i64,
-    /// May end inside a batch.
+    /// The bytes of this part. They may end inside a batch.
     pub bytes: Bytes,
 }
 
-/// DescribeQuorum.
+/// The response to DescribeQuorum.
 #[derive(Clone, Debug)]
 pub struct DescribeQuorumResponse {
     pub error: RaftError,
     pub message: Option<String>,
     pub hint: LeaderHint,
-    /// -1 while unknown.
+    /// The responding node's high watermark; -1 while it is unknown.
     pub high_watermark: i64,
     pub voters: Vec<ReplicaState>,
     pub observers: Vec<ReplicaState>,
     pub nodes: Vec<VoterNode>,
-    /// Only from kraftd, for [`Request::DescribeLocalStatus`].
+    /// The status of a kraftd node, in the response to [`Request::DescribeLocalStatus`].
     pub local_status: Option<Box<LocalStatus>>,
 }
 
-/// What a node knows of the quorum, whether it leads or not.
+/// What a kraftd node reports about itself and its view of the quorum, whether it leads or not.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocalStatus {
     pub cluster_id: String,
     pub key: ReplicaKey,
     pub role: RoleName,
-    /// It lost data, and its recovery has not ended.
+    /// Whether the node has lost data, and its recovery has not ended.
     pub is_recovering: bool,
     pub loss_severity: LossSeverity,
-    /// See [`super::Survey::is_unproven`].
+    /// Whether the node votes without proof that the candidate has all committed records.
     pub is_unproven: bool,
-    /// Random for each process; changes with each truncation of its log.
+    /// A number that is random for each process, and changes whenever the node deletes records.
     pub log_incarnation: i64,
-    /// Its wall clock; 0 in the view of an older kraftd.
+    /// The node's wall clock; 0 from an older kraftd.
     pub wall: Timestamp,
     pub hint: LeaderHint,
-    /// -1 while unknown.
+    /// The responding node's high watermark; -1 while it is unknown.
     pub high_watermark: i64,
-    /// `None` for offset 0, and in the view of an older kraftd.
+    /// The node's log start offset; `None` if it is 0, and from an older kraftd.
     pub log_start: Option<Offset>,
     pub log_end: i64,
-    /// Epoch of its last record.
+    /// The epoch of the node's last record.
     pub last_epoch: Epoch,
     pub voters: Vec<VoterView>,
-    /// Only of the active controller. The node adds them.
+    /// The facts about brokers that only the active controller has. `node` fills them in.
     pub notes: Vec<BrokerNote>,
-    /// See [`super::Raft::disk_overdue_ms`].
+    /// For how long the node's disk has completed no write, if that is at least a fetch timeout.
     pub disk_overdue_ms: Option<u64>,
-    /// See [`super::Raft::split`].
+    /// The conflict of metadata logs that the node knows of.
     pub conflict: Option<HistoryConflict>,
-    /// With that mark: when its last epoch began, if its log still has that record.
+    /// During a conflict, when the node's last epoch began, if its log still has that record.
     pub epoch_start_time: Option<Timestamp>,
-    /// The number of topics in its log, while it has that mark. The node adds it.
+    /// During a conflict, the number of topics in the node's log. `node` fills it in.
     pub topics: Option<usize>,
-    /// Only in the answer of the active controller to a survey. The node adds them.
+    /// The registered brokers, in the active controller's response to a status query. `node` fills
+    /// them in.
     pub members: Option<Vec<Member>>,
-    /// The shell adds it.
+    /// What the process reports about itself for the diagnosis. The shell fills it in.
     pub report: NodeReport,
     /// What the shell has measured at the brokers, encoded; empty if it does not measure.
     pub readings: Bytes,
 }
 
-/// A voter as another node sees it.
+/// A voter as the reporting node sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VoterView {
     pub key: ReplicaKey,
     /// Host and port on the listener that received the request.
     pub endpoint: Option<(String, u16)>,
-    /// For how long a response or a connection has been missing.
+    /// For how long the reporting node has been waiting for a response or a connection of this
+    /// voter.
     pub silent_ms: Option<i64>,
 }
 
-/// What the leader knows of a replica; -1 for unknown values.
+/// A replica's entry in the DescribeQuorum response. An unknown value is -1.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaState {
     pub key: ReplicaKey,
     pub log_end: i64,
-    /// Wall clock, milliseconds.
+    /// When the replica last fetched, in milliseconds of the wall clock.
     pub last_fetch: i64,
-    /// Wall clock, milliseconds.
+    /// When the replica last had all records, in milliseconds of the wall clock.
     pub last_caught_up: i64,
 }
 
-/// AddRaftVoter and RemoveRaftVoter.
+/// The response to AddRaftVoter or RemoveRaftVoter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangeVoterResponse {
     pub error: ErrorCode,
     pub message: Option<String>,
 }
 
-/// UpdateRaftVoter.
+/// The response to UpdateRaftVoter.
 #[derive(Clone, Debug)]
 pub struct UpdateVoterResponse {
     pub error: ErrorCode,
@@ -460,14 +526,17 @@ impl Response {
         error == ErrorCode::NotLeaderOrFollower
     }
 
-    /// BROKER_NOT_AVAILABLE: the sender retries later.
+    /// The response to `request` with the error BROKER_NOT_AVAILABLE, after which its sender
+    /// retries.
     pub(super) fn busy(request: &Request) -> Self {
         let code = ErrorCode::BrokerNotAvailable;
-        let (error, hint) = (RaftError::Top(code), LeaderHint::default());
+        let error = RaftError::Top(code);
+        let hint = LeaderHint::default();
         let change = ChangeVoterResponse {
             error: code,
             message: None,
         };
+
         match request {
             Request::Vote(_) | Request::StatusQuery(_) => Self::Vote(VoteResponse {
                 error,
@@ -506,7 +575,7 @@ impl Response {
 }
 
 impl LeaderHint {
-    /// With the one of the leader's `endpoints` that is on `listener`.
+    /// Names the leader of `epoch`, with the one of its `endpoints` that is on `listener`.
     pub(super) fn new<'a>(
         leader: Option<NodeId>,
         epoch: Epoch,

@@ -1,15 +1,87 @@
 //! The consensus core of KRaft (KIP-595, 630, 853, 996) as a state machine without IO.
 //!
-//! **Contract.** [`Raft::handle`] is the only call that changes the state. [`Raft::next_wakeup`]
-//! returns when to call it with [`Input::WakeUp`] if there is no other input. Time never goes back.
-//! The driver executes the outputs in order. After an [`Output::Write`] is on stable storage, the
-//! driver reports [`Input::Written`], in the order of the writes, and then executes the outputs in
-//! `then`: so "persist before reply" is part of the data. If a write fails, the process stops.
+//! # Where each rule is
 //!
-//! While the election state is being written, the core defers requests, timers and the shutdown, so
-//! other nodes see only durable state. Every request gets exactly one response, even if the node
-//! loses leadership. A fetch that waits for records ends with an append, a higher high watermark,
-//! its deadline, or the loss of leadership.
+//! Paths are relative to this folder.
+//!
+//! **KIP-595: elections**
+//!
+//! | rule | file | function |
+//! |---|---|---|
+//! | a restart restores epoch, vote and leader | `boot.rs` | `select` |
+//! | they are durable before a message shows them | `machine.rs` | `emit_outputs` |
+//! | only voters start elections | `election/timeouts.rs` | `is_eligible` |
+//! | a fetch or election timeout starts one | `election/timeouts.rs` | `handle_timers` |
+//! | the election timeout is random | `election/timeouts.rs` | `draw_election_deadline` |
+//! | a candidate raises the epoch, votes for itself | `transition.rs` | `build_role` |
+//! | an older epoch is fenced | `election/validation.rs` | `check_epoch_and_sender` |
+//! | a newer epoch in a request is adopted | `election/voter.rs` | `decide_vote` |
+//! | so is one in a response | `election/announcements.rs` | `adopt_leader_hint` |
+//! | a vote needs a log that is not behind | `election/voter.rs` | `decide_vote` |
+//! | one vote in an epoch | `election/vote.rs` | `is_granted` |
+//! | a majority elects; a loser backs off | `election/candidate.rs` | `count_votes` |
+//! | an epoch begins with LeaderChange | `leader/mod.rs` | `begin_epoch` |
+//! | BeginQuorumEpoch is repeated | `leader/identity.rs` | `send_begin_quorum_epoch` |
+//! | its receiver follows | `election/announcements.rs` | `handle_begin_quorum_epoch` |
+//! | without a majority's fetches, resign | `leader/check_quorum.rs` | `must_resign` |
+//! | a resignation ranks the successors | `leader/resign.rs` | `resign` |
+//! | they wait by rank | `election/announcements.rs` | `handle_end_quorum_epoch` |
+//! | a node without a leader looks for one | `fetches.rs` | `fetch_to_find_leader` |
+//!
+//! **KIP-595: replication**
+//!
+//! | rule | file | function |
+//! |---|---|---|
+//! | a follower fetches only after its fsync | `fetches.rs` | `fetch_from_leader` |
+//! | a fetch needs the leader's epoch | `leader/serve.rs` | `check_leads` |
+//! | a diverging log gets an epoch and offset | `log/mod.rs` | `compare` |
+//! | the follower truncates to them | `follower/mod.rs` | `truncate_diverging` |
+//! | a fetch acknowledges the records below it | `leader/serve.rs` | `record_acknowledgement` |
+//! | a fetch at the log end waits | `leader/serve.rs` | `handle_fetch` |
+//! | a majority commits, with a record of the epoch | `leader/mod.rs` | `advance_high_watermark` |
+//! | a follower adopts the high watermark | `follower/mod.rs` | `append_fetched` |
+//! | the leader answers DescribeQuorum | `describe.rs` | `describe_quorum` |
+//!
+//! **KIP-630: snapshots**
+//!
+//! | rule | file | function |
+//! |---|---|---|
+//! | a snapshot has only committed records | `log/snapshots.rs` | `on_snapshot_written` |
+//! | the log is deleted only up to a snapshot | `log/snapshots.rs` | `delete_before` |
+//! | a fetch below the log start gets a snapshot id | `log/mod.rs` | `compare` |
+//! | the leader serves the snapshot in parts | `leader/serve.rs` | `handle_fetch_snapshot` |
+//! | the follower fetches them in order | `follower/download.rs` | `continue_download` |
+//! | its log restarts at the snapshot's end | `log/snapshots.rs` | `load_snapshot` |
+//!
+//! **KIP-853: changes of the voter set**
+//!
+//! | rule | file | function |
+//! |---|---|---|
+//! | a voter is a node id and a directory id | `voters/mod.rs` | `find` |
+//! | a request for another directory is rejected | `election/validation.rs` | `check_receiver` |
+//! | a voter set applies when it is appended | `voters/mod.rs` | `apply` |
+//! | a truncation undoes it | `voters/mod.rs` | `truncate` |
+//! | the bootstrap voters enter the log | `leader/mod.rs` | `voter_set_for_first_batch` |
+//! | one change at a time | `voters/add_remove.rs` | `check_last_change_committed` |
+//! | a new voter is compatible and caught up | `voters/add_remove.rs` | `append_new_voter` |
+//! | a removed leader does not count itself | `leader/mod.rs` | `durable_ends_of_voters` |
+//! | it resigns after the commit | `voters/add_remove.rs` | `complete_committed_change` |
+//! | a voter keeps its entry current, or joins | `voters/local_entry.rs` | `update_voter_if_due` |
+//! | the leader applies the update | `voters/update.rs` | `handle_update_voter` |
+//! | kraft.version 1 needs all voters | `voters/update.rs` | `check_upgrade` |
+//!
+//! **KIP-996: pre-vote**
+//!
+//! | rule | file | function |
+//! |---|---|---|
+//! | an election begins with a pre-vote | `transition.rs` | `start_election` |
+//! | a pre-vote keeps epoch and vote | `transition.rs` | `build_prospective` |
+//! | a voter with a working leader rejects it | `election/vote.rs` | `is_granted` |
+//! | a granted pre-vote is not stored | `election/voter.rs` | `decide_vote` |
+//! | a majority makes a candidate | `election/candidate.rs` | `count_pre_votes` |
+//! | otherwise the node returns to its leader | `election/candidate.rs` | `give_up_pre_vote` |
+//! | a candidate that times out starts over | `election/timeouts.rs` | `on_candidate_timeout` |
+//! | an older voter skips the pre-vote | `election/candidate.rs` | `on_vote_request_failed` |
 //!
 //! ```text
 //!           election timeout             majority               majority, durable
@@ -21,52 +93,65 @@
 //!    '---- a newer epoch, from any role
 //! ```
 //!
-//! A follower becomes prospective before the fetch timeout if its leader refuses connections
-//! (`lost_leader.rs`), and a candidate if its leader is silent and a majority grants the pre-vote
-//! (`silent_leader.rs`).
+//! # What kraftd adds
 //!
-//! A voter can avoid leading (`avoid.rs`), or prefer it (`prefer.rs`).
+//! Each of these modules says what it adds, and why that is safe.
 //!
-//! A voter that lost durable state follows the leader, but votes and counts only as far as its
-//! evidence allows (`recovery/`).
+//! * `extensions/`: recovery after data loss, conflicting logs, restores, the discovery of another
+//!   quorum, leader preference and avoidance, and the pacing of slow elections. The protocol
+//!   reaches them only through `self.extensions`, and through the functions of
+//!   `extensions/procedures/`.
+//! * `failover/`: elections before the fetch timeout.
+//! * `slow_disk.rs`: timeouts that do not mistake a slow disk for a silent peer.
+//! * `leader/identity.rs`, `leader/proven_loss.rs` and `leader/stream.rs`: the leader confirms
+//!   which process is a static voter, reports lost records, and saves messages under load.
 //!
-//! The fetches with the id of a static voter do not count if another process is the voter
-//! (`identity.rs`).
+//! # Contract
 //!
-//! Timeouts measure the silence of other nodes, not the time of writes and transfers
-//! (`slow_rounds.rs`, `slow_disk.rs`).
+//! [`Raft::handle`] is the only call that changes the state. [`Raft::next_wakeup`] returns when to
+//! call it with [`Input::WakeUp`] if there is no other input. Time never goes back. The caller, or
+//! *driver*, executes the outputs in order. After an [`Output::Write`] is on stable storage, the
+//! driver reports [`Input::Written`], in the order of the writes, and then executes the outputs in
+//! `then`: so "persist before reply" is part of the data. If a write fails, the process stops.
 //!
-//! After each step the core derives the necessary requests from its role (`requests.rs`): one at a
-//! time for each node ([`Output::Send`]), with a timeout (`calls/`).
+//! While the election state is being written, the core defers requests, timers and the shutdown, so
+//! other nodes see only durable state. Every request gets exactly one response, even if the node
+//! loses leadership. A fetch that waits for records ends with an append, a higher high watermark,
+//! its deadline, or the loss of leadership.
 //!
-//! The rules of one role never get the whole [`Raft`]: `dispatch.rs` lends them the parts that they
-//! may change, as `AsLeader` or `AsFollower`. Elections and recovery span roles.
+//! Each input is one *step*. `dispatch.rs` passes the input to its handler, and `follow_up` in
+//! `machine.rs` then counts votes and derives the requests that the role needs. The handlers of the
+//! leader and of a follower never get the whole [`Raft`], only a `LeaderContext` or a
+//! `FollowerContext` with the parts that they may change.
 //!
 //! `check.rs` contains the invariants of a node. One more rule: *a node never leads the same epoch
 //! twice*. Like Kafka, a leader serves records before they are durable, and a crash may lose them.
 //! The next epoch tells replicas with such records to truncate them.
 //!
-//! Raft does not know the metadata records: a proposal is opaque bytes for a range of offsets
-//! (KIP-630).
+//! Raft does not know the metadata records. The *state machine* proposes them as opaque bytes for a
+//! range of offsets, and writes and loads the snapshots.
 
 mod boot;
 mod calls;
 mod check;
 mod config;
+mod describe;
 mod dispatch;
 mod election;
+mod extensions;
+mod failover;
 mod fetches;
 mod follower;
 mod getters;
 mod input;
 mod leader;
 mod log;
+mod loss;
 mod machine;
 mod messages;
 mod not_leader;
 mod output;
-mod own_view;
-mod recovery;
+mod protocol_state;
 mod role_name;
 mod roles;
 mod shutdown;
@@ -77,8 +162,10 @@ mod voters;
 
 pub use boot::Boot;
 pub use config::RaftConfig;
+pub use extensions::recovery::evidence::RecoveryEvidence;
 pub use follower::state::DownloadProgress;
 pub use input::{Input, LoadedSnapshot, Proposal};
+pub use loss::{Loss, LossSeverity, ProvenLoss, RecoveryOptions};
 pub use machine::Raft;
 pub use messages::{
     AddVoterRequest, BeginQuorumEpochRequest, CallFault, ChangeVoterResponse, ControlRecord,
@@ -89,8 +176,6 @@ pub use messages::{
     UpdateVoterResponse, VoteRequest, VoteResponse, VoterNode, VoterView,
 };
 pub use output::{Output, Peer, PeerName, QuorumState, Write};
-pub use recovery::loss::{Loss, LossSeverity, ProvenLoss, RecoveryOptions};
-pub use recovery::survey::RecoveryEvidence;
 pub use role_name::RoleName;
 
 #[cfg(test)]

@@ -4,14 +4,14 @@ use std::fmt;
 
 use bytes::Bytes;
 
+use super::loss::Loss;
 use super::messages::{ControlRecord, FetchResponse, FetchSnapshotResponse, PeerRequest, Response};
-use super::recovery::loss::Loss;
 use crate::types::conflict::HistoryConflict;
 use crate::types::{
     CallId, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Ticket, Timestamp, Token,
 };
 
-/// A command. The driver executes commands in order.
+/// A command for the driver, which executes commands in order.
 #[derive(Clone, Debug)]
 pub enum Output {
     /// Write to stable storage, then call `handle` with [`super::Input::Written`], then execute
@@ -21,19 +21,17 @@ pub enum Output {
         write: Write,
         then: Vec<Self>,
     },
-    Reply {
-        ticket: Ticket,
-        response: Response,
-    },
-    /// Reply to a fetch with records.
+    /// Send the response to the request with this ticket.
+    Reply { ticket: Ticket, response: Response },
+    /// Read records from the log, and send them in the response to a fetch.
     ServeFetch {
         ticket: Ticket,
         response: FetchResponse,
-        /// If it lies inside a batch, the whole batch is sent.
+        /// The first offset to send. If it lies inside a batch, the whole batch is sent.
         from: Offset,
-        /// Exclusive.
+        /// The offset after the last record that may be sent.
         until: Offset,
-        /// At least one whole batch is sent.
+        /// The size limit of the records. One whole batch is sent even if it is larger.
         max_bytes: usize,
     },
     /// Reply with bytes of an existing snapshot, or with POSITION_OUT_OF_RANGE if `position` is not
@@ -66,36 +64,30 @@ pub enum Output {
         /// Size of the whole file.
         size: u64,
     },
-    /// Role, epoch, leader, voters or kraft.version changed.
+    /// This node's role, epoch, leader, voter set or kraft.version has changed.
     QuorumChanged,
-    /// The high watermark. It only rises.
+    /// The high watermark has risen to this offset.
     Committed(Offset),
     /// This node leads `epoch`, and all records before the epoch are committed.
-    BecameLeader {
-        epoch: Epoch,
-    },
+    BecameLeader { epoch: Epoch },
     /// This node no longer leads: uncommitted proposals may be lost.
     LostLeadership {
-        /// The current epoch.
+        /// The epoch that this node has now.
         epoch: Epoch,
+        /// The new leader, if this node already follows one.
         leader: Option<NodeId>,
     },
-    /// Two nodes lead this epoch, so their logs can differ where no fetch shows it, and no
-    /// voter has proven that. The process must stop, without the outputs after this one.
-    TwoLeaders {
-        epoch: Epoch,
-        leaders: [NodeId; 2],
-    },
+    /// Two nodes lead this epoch, so their logs can differ where no fetch shows it. One of them, or
+    /// this node, is not a voter, so the quorum cannot halt. The process must stop, without the
+    /// outputs after this one.
+    TwoLeaders { epoch: Epoch, leaders: [NodeId; 2] },
     /// This sole voter has no topics, and another quorum of its cluster has this member. The
     /// process must stop, without the outputs after this one.
-    OtherQuorum {
-        member: NodeId,
-    },
-    /// The directory of this voter is unused, and these voters leave its run of `move` or
-    /// `recover` no majority. The process must stop, without the outputs after this one.
-    OtherRestore {
-        voters: Vec<NodeId>,
-    },
+    OtherQuorum { member: NodeId },
+    /// This voter's directory is fresh from `kraftd move` or `kraftd recover`, and these voters
+    /// have incompatible logs, so no majority is possible. The process must stop, without the
+    /// outputs after this one.
+    OtherRestore { voters: Vec<NodeId> },
     /// The process may exit after [`super::Input::Shutdown`].
     MayStop,
 }
@@ -108,11 +100,11 @@ pub struct Peer {
     pub port: u16,
 }
 
-/// Identifies another node.
+/// Identifies the connection to another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PeerName {
     Node(NodeId),
-    /// An entry of `controller.quorum.bootstrap.servers`, from 0.
+    /// The entry of `controller.quorum.bootstrap.servers` with this index, counted from 0.
     Bootstrap(usize),
     /// The new endpoint of a voter, which the leader checks on a connection of its own.
     Moved(NodeId),
@@ -134,7 +126,7 @@ pub enum Write {
     /// Append batches of the state machine.
     Append {
         first: Offset,
-        /// Exclusive.
+        /// The offset after the last record.
         end: Offset,
         epoch: Epoch,
         batches: Bytes,
@@ -148,7 +140,7 @@ pub enum Write {
     },
     /// Truncate the log.
     Truncate {
-        /// The new end, exclusive.
+        /// The new log end: the first offset that is deleted.
         end: Offset,
     },
     /// Delete the log before the end of this snapshot, and older snapshots.
@@ -156,25 +148,26 @@ pub enum Write {
     /// Replace the log with an empty one that starts at the end of this snapshot; delete all other
     /// snapshots.
     Restart { at: OffsetAndEpoch },
-    /// Election state.
+    /// Replace the election state on disk.
     QuorumState(QuorumState),
 }
 
-/// The content of `quorum-state` (KIP-595, KIP-853).
+/// The election state: the content of the file `quorum-state` (KIP-595, KIP-853), and what kraftd
+/// adds in its second copy, `kraftd-vote`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QuorumState {
     pub epoch: Epoch,
     pub leader: Option<NodeId>,
-    /// The candidate that got this node's vote. The directory is nil at kraft.version 0.
+    /// The candidate that got this node's vote. Its directory id is nil at kraft.version 0.
     pub voted: Option<ReplicaKey>,
-    /// Only at kraft.version 0.
+    /// The ids of the static voters. The list is empty above kraft.version 0.
     pub voters: Vec<NodeId>,
-    /// The file's `data_version`.
+    /// The finalized kraft.version, which selects the file's `data_version`.
     pub kraft_version: u16,
-    /// Only in the second copy, `kraftd-vote`.
+    /// The loss from which this voter is recovering. Only `kraftd-vote` stores it.
     pub loss: Option<Loss>,
-    /// Only there, too.
+    /// The conflict of metadata logs that this voter knows of. Only `kraftd-vote` stores it.
     pub conflict: Option<HistoryConflict>,
-    /// While the node waits for a choice: the voter of `split` whose history this log has too.
+    /// Which of the conflict's two voters has the same history as this node, if that is known.
     pub history_of: Option<NodeId>,
 }

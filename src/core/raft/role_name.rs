@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+/// The name of a node's role, as in Kafka's metric `current-state`.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub enum RoleName {
     /// The node has not reported a role yet.
@@ -38,7 +39,7 @@ impl RoleName {
         }
     }
 
-    /// The role that a peer reports.
+    /// Parses the name of a role that a peer has reported.
     pub fn parse(name: &str) -> Self {
         match name {
             "" => Self::Unreported,

@@ -1,4 +1,4 @@
-//! The shutdown: a leader first waits for its successor.
+//! The graceful shutdown: a leader resigns, and waits for its successor (KIP-595).
 
 use super::machine::{Raft, Shutdown};
 use super::output::Output;
@@ -6,47 +6,52 @@ use super::roles::Role;
 use super::step::Step;
 use crate::types::Instant;
 
-/// How long a leader that shuts down waits for its successor, like Kafka.
+/// How long a leader that shuts down waits for its successor. Kafka uses the same timeout.
 const SHUTDOWN_TIMEOUT_MS: u64 = 5_000;
 
 impl Raft {
+    /// Whether the shutdown of the process has begun.
     pub(super) fn is_stopping(&self) -> bool {
         self.shutdown.is_some()
     }
 
-    /// See [`super::Input::Shutdown`].
-    pub(super) fn shut_down(&mut self, step: &mut Step) {
+    /// Begins the shutdown. A leader resigns, so that the voters need not wait for a fetch timeout.
+    pub(super) fn begin_shutdown(&mut self, step: &mut Step) {
         step.quorum_changed = true;
         self.shutdown = Some(Shutdown {
             deadline: step.now.instant.plus_ms(SHUTDOWN_TIMEOUT_MS),
             was_leader: self.is_leader(),
-            is_ready: false,
+            may_stop: false,
         });
-        self.lead(step, |it, step| it.resign(step, "shutdown"));
+        self.with_leader(step, |leader, step| leader.resign(step, "shutdown"));
     }
 
-    /// Lets the process stop once another node leads.
+    /// Lets the process stop. A former leader first waits for its successor, or for the timeout.
     pub(super) fn stop_if_ready(&mut self, step: &mut Step) {
-        let has_successor = self.has_successor();
-        if let Some(shutdown) = self.shutdown.as_mut().filter(|it| !it.is_ready)
-            && (!shutdown.was_leader || step.now.instant >= shutdown.deadline || has_successor)
-        {
-            shutdown.is_ready = true;
+        let is_handover_complete = self.is_handover_complete();
+        let Some(shutdown) = &mut self.shutdown else {
+            return;
+        };
+
+        let has_timed_out = step.now.instant >= shutdown.deadline;
+        let is_ready = !shutdown.was_leader || is_handover_complete || has_timed_out;
+        if is_ready && !shutdown.may_stop {
+            shutdown.may_stop = true;
             shutdown.deadline = Instant::NEVER;
             step.external.push(Output::MayStop);
         }
     }
 
-    /// Whether another node leads, or no voter can be notified.
-    fn has_successor(&self) -> bool {
+    /// Whether another node leads, or no other voter can be reached to take over.
+    fn is_handover_complete(&self) -> bool {
         match &self.role {
-            Role::Resigned(role) => {
+            Role::Resigned(resigned) => {
                 let others = self.voters.peers(&self.config);
-                let mut ids = others.iter().map(|(node, _)| node.key.id);
-                ids.all(|id| role.unreachable.contains(&id))
+                let mut ids = others.iter().map(|(voter, _)| voter.key.id);
+                ids.all(|id| resigned.unreachable.contains(&id))
             }
             Role::Follower(_) => true,
-            Role::Unattached(role) => role.leader.is_some(),
+            Role::Unattached(unattached) => unattached.leader.is_some(),
             Role::Prospective(_) | Role::Candidate(_) | Role::Leader(_) => false,
         }
     }

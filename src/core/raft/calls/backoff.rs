@@ -1,8 +1,11 @@
-//! The pause after a request that did not help.
+//! The backoff after a request that has failed, or whose response was of no use.
 //!
 //! A controller retries soon, because the quorum may depend on it. Nothing depends on a node that
-//! only observes, and the other side may log each failure with a stack trace. So its pause doubles
-//! until a fetch succeeds, and is seconds long if only an operator can remove the cause.
+//! only observes, and the other side may log each failure with a stack trace. So an observer's
+//! backoff doubles until a fetch succeeds, and lasts seconds if only an operator can remove the
+//! cause.
+
+use std::ops::RangeInclusive;
 
 use super::Calls;
 use crate::raft::config::RaftConfig;
@@ -11,21 +14,21 @@ use crate::raft::output::PeerName;
 use crate::raft::step::Step;
 use crate::types::ErrorCode;
 
-/// Why a request did not help.
+/// Why this node backs off from a peer. The cause sets the length of an observer's backoff.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::raft) enum Setback {
-    /// An election, or the leader's next snapshot, ends it.
+pub(in crate::raft) enum BackoffCause {
+    /// The cause ends by itself, with an election or with the leader's next snapshot.
     Transient,
-    /// The other process restarts, or the two sides use different protocols.
+    /// The peer closed the connection: it restarts, or the two sides use different protocols.
     Closed,
-    /// A timeout, an unknown host, or a failed handshake or login.
+    /// The request timed out, the host is unknown, or the handshake or the authentication failed.
     Unreachable,
-    /// A denial, another cluster, or an unusable response.
+    /// The peer denied the request, belongs to another cluster, or sent an unusable response.
     Lasting,
 }
 
-impl Setback {
-    pub(in crate::raft) const fn of_error(code: ErrorCode) -> Self {
+impl BackoffCause {
+    pub(in crate::raft) const fn from_error_code(code: ErrorCode) -> Self {
         match code {
             ErrorCode::None
             | ErrorCode::BrokerNotAvailable
@@ -36,7 +39,7 @@ impl Setback {
         }
     }
 
-    pub(super) const fn of_fault(fault: CallFault) -> Self {
+    const fn from_call_fault(fault: CallFault) -> Self {
         match fault {
             CallFault::Closed => Self::Closed,
             CallFault::Silent => Self::Unreachable,
@@ -44,35 +47,37 @@ impl Setback {
         }
     }
 
-    /// The first and the longest pause of an observer.
-    const fn pauses_ms(self) -> (u64, u64) {
+    /// From the first to the longest backoff of a node that only observes.
+    const fn observer_backoffs_ms(self) -> RangeInclusive<u64> {
         match self {
-            Self::Transient => (0, 500),
-            Self::Closed => (0, 5_000),
-            Self::Unreachable => (1_000, 5_000),
-            Self::Lasting => (2_000, 30_000),
+            Self::Transient => 0..=500,
+            Self::Closed => 0..=5_000,
+            Self::Unreachable => 1_000..=5_000,
+            Self::Lasting => 2_000..=30_000,
         }
     }
 }
 
 impl Calls {
-    /// Sends no request to a node for a while, because its response did not help.
+    /// Backs off from `peer`, because its response was an error, or of no use.
     pub(in crate::raft) fn back_off_after(
         &mut self,
-        setback: Setback,
+        cause: BackoffCause,
         peer: PeerName,
         config: &RaftConfig,
         step: &Step,
     ) {
-        let mut ms = config.retry_backoff_ms;
+        let mut backoff_ms = config.retry_backoff_ms;
         if config.only_observes() {
-            let (first_ms, max_ms) = setback.pauses_ms();
-            ms = self.next_pause(peer, first_ms.max(ms).max(1), max_ms);
+            // A backoff of 0 would never double.
+            let range = cause.observer_backoffs_ms();
+            let first_ms = backoff_ms.max(*range.start()).max(1);
+            backoff_ms = self.double_observer_backoff_ms(peer, first_ms, *range.end());
         }
-        self.back_off(peer, step.now.instant, ms);
+        self.back_off(peer, step.now.instant, backoff_ms);
     }
 
-    /// The request got no response.
+    /// Backs off from `peer`, because a request has got no response.
     pub(super) fn back_off_after_fault(
         &mut self,
         fault: CallFault,
@@ -80,10 +85,10 @@ impl Calls {
         config: &RaftConfig,
         step: &Step,
     ) {
-        let (now, first_ms) = (step.now.instant, config.retry_backoff_ms);
-        match config.only_observes() {
-            true => self.back_off_after(Setback::of_fault(fault), peer, config, step),
-            false => self.failed(peer, now, first_ms),
+        if config.only_observes() {
+            self.back_off_after(BackoffCause::from_call_fault(fault), peer, config, step);
+        } else {
+            self.back_off_exponentially(peer, step.now.instant, config.retry_backoff_ms);
         }
     }
 }

@@ -1,14 +1,15 @@
-//! Requests to other nodes: one at a time for each node, with a timeout, and a backoff after
-//! failures.
+//! The open requests to other nodes: one at a time for each node, with a timeout, and with a
+//! backoff after a failure. A request and its response together are a *call*.
 
 pub(super) mod backoff;
 mod outages;
 mod peers;
 mod requests;
+mod responses;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use self::outages::Outages;
+use self::outages::VoterOutages;
 use super::config::RaftConfig;
 use super::messages::PeerRequest;
 use super::output::{Output, Peer, PeerName};
@@ -16,56 +17,61 @@ use super::step::Step;
 use super::voters::Voters;
 use crate::types::{CallId, Instant, NodeId, OffsetAndEpoch};
 
+/// The purpose of a request, which decides who gets its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CallKind {
     PreVote,
     Vote,
-    /// For the stage of a takeover that ends at this time.
-    Poll(Instant),
     BeginQuorumEpoch,
     EndQuorumEpoch,
     Fetch,
-    /// The bytes of this snapshot from this position on.
+    /// FetchSnapshot for this snapshot, from this byte position on.
     FetchSnapshot(OffsetAndEpoch, u64),
     UpdateVoter,
-    /// An observer adds itself as a voter.
+    /// AddRaftVoter, with which an observer adds itself as a voter.
     AddVoter,
-    /// An observer removes the voter that it was in another directory.
+    /// RemoveRaftVoter, with which an observer removes the voter with its id and an old directory.
     RemoveVoter,
-    /// ApiVersions of a node that is to be added as a voter, or of the new endpoint of a voter.
+    /// ApiVersions to a node that is to be added as a voter, or to the new endpoint of a voter.
     Versions,
+    /// The poll of a voter that prefers to lead, for the stage of its takeover that ends at this
+    /// time.
+    TakeoverPoll(Instant),
     Probe(Probe),
 }
 
-/// What a node has to find out for its recovery.
+/// A request with which an extension only gathers information.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Probe {
-    /// Log, voter set and mark of a controller, for the round with this number.
-    Survey(u64),
-    /// The leader's log end: a fetch from the largest offset diverges there.
-    LeaderEnd,
-    /// Whether a voter's log is empty: only then it grants a pre-vote to an empty log.
-    Empty,
-    /// What this node acknowledged to the leader: DescribeQuorum.
-    Acknowledged,
-    /// Which mark of two histories a voter has.
-    Split,
-    /// Whether a bootstrap server belongs to another quorum of the cluster.
+    /// Asks a controller for its log, voter set and loss, in the recovery's round with this number.
+    Status(u64),
+    /// Asks the leader for its log end, with a fetch from the largest offset.
+    LeaderLogEnd,
+    /// Asks whether a voter's log is empty, with a pre-vote that only such a voter grants.
+    EmptyLog,
+    /// Asks the leader which offset this node has acknowledged, with DescribeQuorum.
+    AcknowledgedEnd,
+    /// Asks a voter whether it knows of conflicting metadata logs.
+    Conflict,
+    /// Asks whether a bootstrap server belongs to another quorum with this cluster id.
     OtherQuorum,
-    /// Whether a voter has the same run of `move` or `recover`.
-    Run,
+    /// Asks whether a voter's directory stems from the same run of `kraftd move` or
+    /// `kraftd recover`.
+    Restore,
 }
 
-/// An open request.
+/// The receiver and the purpose of a request.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Call {
     pub(super) peer: PeerName,
     pub(super) kind: CallKind,
 }
 
+/// Why this node sends no further request to a peer for now.
 #[derive(Clone, Copy, Debug)]
 enum PeerState {
-    Busy {
+    /// A request is open, and times out at `deadline`.
+    AwaitingResponse {
         id: CallId,
         kind: CallKind,
         deadline: Instant,
@@ -75,36 +81,45 @@ enum PeerState {
     },
 }
 
-/// The longest backoff, unless `controller.quorum.retry.backoff.ms` is longer.
+/// The longest backoff after failed requests, unless `controller.quorum.retry.backoff.ms` is
+/// longer.
 const BACKOFF_MS_MAX: u64 = 500;
 
-/// The open requests, and what earlier ones have shown about the other nodes.
+/// The open requests, and what earlier requests have shown about the other nodes.
 #[derive(Debug, Default)]
 pub(super) struct Calls {
-    last: u64,
-    /// A node that is not in here can get a request.
+    /// The id of the newest request. Ids are never reused, so a late response matches no other one.
+    last_id: u64,
+    /// The peers with an open request or a backoff. All others can get a request.
     peers: BTreeMap<PeerName, PeerState>,
-    /// Failures in a row.
+    /// How many requests in a row have got no response from each peer.
     failures: BTreeMap<PeerName, u32>,
-    /// The last result of [`Self::next_pause`].
-    pauses: BTreeMap<PeerName, u64>,
-    outages: Outages,
-    /// Voters that support the pre-vote, as far as known.
+    /// The last backoff from each peer, on a node that only observes.
+    observer_backoffs_ms: BTreeMap<PeerName, u64>,
+    outages: VoterOutages,
+    /// The voters that are known to support the pre-vote.
     with_pre_vote: BTreeSet<NodeId>,
-    /// Voters that do not support the pre-vote.
+    /// The voters that are known not to support the pre-vote.
     without_pre_vote: BTreeSet<NodeId>,
-    /// Responses with a top-level error.
-    top_errors: u64,
-    /// The last [`Output::KeepOpen`].
+    /// How many responses with a top-level error this process has received.
+    top_level_errors: u64,
+    /// The peers in the last [`Output::KeepOpen`].
     connections: Vec<Peer>,
 }
 
+impl CallKind {
+    /// Whether the request is a Fetch or a FetchSnapshot of the replication.
+    pub(super) const fn is_fetch(self) -> bool {
+        matches!(self, Self::Fetch | Self::FetchSnapshot(..))
+    }
+}
+
 impl Calls {
-    /// Whether `peer` can get a request.
-    pub(super) fn is_free(&self, peer: PeerName, now: Instant) -> bool {
+    /// Whether `peer` has neither an open request nor a backoff.
+    pub(super) fn can_send_to(&self, peer: PeerName, now: Instant) -> bool {
         match self.peers.get(&peer) {
             None => true,
-            Some(PeerState::Busy { .. }) => false,
+            Some(PeerState::AwaitingResponse { .. }) => false,
             Some(PeerState::BackingOff { until }) => *until <= now,
         }
     }
@@ -114,13 +129,15 @@ impl Calls {
         matches!(state, Some(PeerState::BackingOff { until }) if *until > now)
     }
 
-    /// Whether a request of this kind is open.
-    pub(super) fn any(&self, wanted: impl Fn(CallKind) -> bool) -> bool {
-        let mut states = self.peers.values();
-        states.any(|state| matches!(state, PeerState::Busy { kind, .. } if wanted(*kind)))
+    /// Whether a Fetch or a FetchSnapshot to any peer is open.
+    pub(super) fn has_open_fetch(&self) -> bool {
+        self.peers.values().any(|state| match state {
+            PeerState::AwaitingResponse { kind, .. } => kind.is_fetch(),
+            PeerState::BackingOff { .. } => false,
+        })
     }
 
-    /// Sends a request to `peer`, which is free.
+    /// Sends a request to `peer`. The caller has checked [`Self::can_send_to`].
     pub(super) fn send(
         &mut self,
         peer: Peer,
@@ -130,88 +147,100 @@ impl Calls {
         voters: &Voters,
         step: &mut Step,
     ) {
+        let now = step.now.instant;
         let call = Call {
             peer: peer.name,
             kind,
         };
-        let deadline = step.now.instant.plus_ms(config.request_timeout_ms);
-        let call = self.begin(call, deadline);
-        if let PeerName::Node(id) = peer.name {
-            self.outages
-                .begin(id, Some(call), step.now.instant, voters.nodes());
+        let id = self.register(call, now.plus_ms(config.request_timeout_ms));
+
+        // A voter counts as silent from now on, until it responds.
+        if let PeerName::Node(voter) = peer.name {
+            self.outages.record(voter, Some(id), now, voters.nodes());
         }
+
         step.external.push(Output::Send {
-            call,
+            call: id,
             to: peer,
             request,
         });
     }
 
-    /// Adds a request to `call.peer`, which is free.
-    fn begin(&mut self, call: Call, deadline: Instant) -> CallId {
-        self.last += 1;
-        let id = CallId(self.last);
+    /// Registers a new open request that times out at `deadline`, and returns its id.
+    fn register(&mut self, call: Call, deadline: Instant) -> CallId {
+        self.last_id += 1;
+        let id = CallId(self.last_id);
+
         let kind = call.kind;
-        let state = PeerState::Busy { id, kind, deadline };
+        let state = PeerState::AwaitingResponse { id, kind, deadline };
         self.peers.insert(call.peer, state);
         id
     }
 
-    /// Removes a request that got its response; `None` if it timed out or is obsolete.
-    pub(super) fn end(&mut self, ended: CallId) -> Option<Call> {
+    /// Removes the open request with this id. `None` if it has timed out, or belongs to an old
+    /// role.
+    pub(super) fn take(&mut self, wanted: CallId) -> Option<Call> {
         let call = self.peers.iter().find_map(|(peer, state)| match *state {
-            PeerState::Busy { id, kind, .. } if id == ended => Some(Call { peer: *peer, kind }),
+            PeerState::AwaitingResponse { id, kind, .. } if id == wanted => {
+                Some(Call { peer: *peer, kind })
+            }
             _ => None,
         })?;
+
         self.peers.remove(&call.peer);
         Some(call)
     }
 
-    /// Sets a new timeout of a request; `None` if it timed out or is obsolete.
-    pub(super) fn extend(&mut self, id: CallId, deadline: Instant) -> Option<Call> {
-        let call = self.end(id)?;
+    /// Moves the timeout of an open request to `deadline`. `None` if the request is no longer open.
+    pub(super) fn set_deadline(&mut self, id: CallId, deadline: Instant) -> Option<Call> {
+        let call = self.take(id)?;
+
         let kind = call.kind;
-        let state = PeerState::Busy { id, kind, deadline };
+        let state = PeerState::AwaitingResponse { id, kind, deadline };
         self.peers.insert(call.peer, state);
         Some(call)
     }
 
-    /// Ignores the responses to all open requests of this kind.
+    /// Forgets all open requests of this kind, so that their responses are ignored.
     pub(super) fn forget(&mut self, forgotten: CallKind) {
-        self.peers.retain(
-            |_, state| !matches!(state, PeerState::Busy { kind, .. } if *kind == forgotten),
-        );
+        self.peers.retain(|_, state| match state {
+            PeerState::AwaitingResponse { kind, .. } => *kind != forgotten,
+            PeerState::BackingOff { .. } => true,
+        });
     }
 
-    /// `peer` responded, with or without an error.
-    pub(super) fn succeeded(&mut self, peer: PeerName) {
+    /// Lets the next backoff after a failure of `peer` be the shortest one again.
+    pub(super) fn reset_failures(&mut self, peer: PeerName) {
         self.failures.remove(&peer);
     }
 
-    /// `peer` did not respond. Each backoff is twice as long as the one before, because every
-    /// request may need a name lookup and a new connection.
-    fn failed(&mut self, peer: PeerName, now: Instant, first_ms: u64) {
+    /// Backs off from a peer that has not responded. Each backoff is twice as long as the one
+    /// before it, because every request may need a name lookup and a new connection.
+    fn back_off_exponentially(&mut self, peer: PeerName, now: Instant, first_ms: u64) {
         let failures = self.failures.entry(peer).or_default();
-        let ms = first_ms << (*failures).min(10);
+        let backoff_ms = first_ms << (*failures).min(10);
         *failures = failures.saturating_add(1);
-        self.back_off(peer, now, ms.min(BACKOFF_MS_MAX.max(first_ms)));
+
+        self.back_off(peer, now, backoff_ms.min(BACKOFF_MS_MAX.max(first_ms)));
     }
 
-    /// Twice the last pause for `peer`, within limits. `first_ms` has priority.
-    fn next_pause(&mut self, peer: PeerName, first_ms: u64, max_ms: u64) -> u64 {
-        let pause = self.pauses.entry(peer).or_default();
-        *pause = pause.saturating_mul(2).min(max_ms).max(first_ms);
-        *pause
+    /// Doubles an observer's backoff from `peer`, up to `max_ms`. The result is at least
+    /// `first_ms`.
+    fn double_observer_backoff_ms(&mut self, peer: PeerName, first_ms: u64, max_ms: u64) -> u64 {
+        let backoff_ms = self.observer_backoffs_ms.entry(peer).or_default();
+        *backoff_ms = backoff_ms.saturating_mul(2).min(max_ms).max(first_ms);
+        *backoff_ms
     }
 
-    pub(super) fn reset_pause(&mut self, peer: PeerName) {
-        self.pauses.remove(&peer);
+    /// Lets an observer's next backoff from `peer` be the shortest one again.
+    pub(super) fn reset_observer_backoff(&mut self, peer: PeerName) {
+        self.observer_backoffs_ms.remove(&peer);
     }
 
-    /// Sends no request to `peer` for a while. A longer backoff or an open request has priority.
-    pub(super) fn back_off(&mut self, peer: PeerName, now: Instant, ms: u64) {
-        if self.is_free(peer, now) {
-            let until = now.plus_ms(ms);
+    /// Sends no request to `peer` for `backoff_ms`. A running backoff or an open request stays.
+    pub(super) fn back_off(&mut self, peer: PeerName, now: Instant, backoff_ms: u64) {
+        if self.can_send_to(peer, now) {
+            let until = now.plus_ms(backoff_ms);
             self.peers.insert(peer, PeerState::BackingOff { until });
         }
     }
@@ -223,25 +252,28 @@ impl Calls {
     }
 
     /// The id of the newest request.
-    pub(super) fn last(&self) -> CallId {
-        CallId(self.last)
+    pub(super) fn last_id(&self) -> CallId {
+        CallId(self.last_id)
     }
 
-    /// Removes the requests that timed out.
+    /// Removes and returns the requests that have timed out.
     pub(super) fn take_expired(&mut self, now: Instant) -> Vec<Call> {
-        let expired = self.peers.values().filter_map(|state| match state {
-            PeerState::Busy { id, deadline, .. } if *deadline <= now => Some(*id),
-            _ => None,
+        let mut expired = Vec::new();
+        self.peers.retain(|peer, state| match *state {
+            PeerState::AwaitingResponse { kind, deadline, .. } if deadline <= now => {
+                expired.push(Call { peer: *peer, kind });
+                false
+            }
+            _ => true,
         });
-        let expired: Vec<CallId> = expired.collect();
-        expired.into_iter().filter_map(|id| self.end(id)).collect()
+        expired
     }
 
-    /// Role or epoch changed: earlier requests and failures are obsolete.
+    /// Forgets all open requests and backoffs, because the role or the epoch has changed.
     pub(super) fn clear(&mut self) {
         self.peers.clear();
         self.failures.clear();
-        self.pauses.clear();
+        self.observer_backoffs_ms.clear();
     }
 
     pub(super) fn remove_ended_backoffs(&mut self, now: Instant) {
@@ -249,10 +281,11 @@ impl Calls {
             .retain(|_, state| !matches!(state, PeerState::BackingOff { until } if *until <= now));
     }
 
-    /// When the next request times out or the next backoff ends.
+    /// When the next request times out, or the next backoff ends.
     pub(super) fn deadline(&self) -> Instant {
         let deadlines = self.peers.values().map(|state| match state {
-            PeerState::Busy { deadline: at, .. } | PeerState::BackingOff { until: at } => *at,
+            PeerState::AwaitingResponse { deadline, .. } => *deadline,
+            PeerState::BackingOff { until } => *until,
         });
         deadlines.min().unwrap_or(Instant::NEVER)
     }
@@ -270,15 +303,15 @@ mod tests {
     #[test]
     fn one_request_at_a_time_and_none_during_backoff() {
         let mut calls = Calls::default();
-        let id = calls.begin(call(CallKind::Vote), Instant(50));
-        assert!(!calls.is_free(PEER, Instant(10)));
+        let id = calls.register(call(CallKind::Vote), Instant(50));
+        assert!(!calls.can_send_to(PEER, Instant(10)));
         assert_eq!(calls.deadline(), Instant(50));
-        assert_eq!(calls.end(id).map(|call| call.kind), Some(CallKind::Vote));
-        assert!(calls.end(id).is_none());
-        assert!(calls.is_free(PEER, Instant(10)));
+        assert_eq!(calls.take(id).map(|call| call.kind), Some(CallKind::Vote));
+        assert!(calls.take(id).is_none());
+        assert!(calls.can_send_to(PEER, Instant(10)));
         calls.back_off(PEER, Instant(10), 20);
-        assert!(!calls.is_free(PEER, Instant(29)));
-        assert!(calls.is_free(PEER, Instant(30)));
+        assert!(!calls.can_send_to(PEER, Instant(29)));
+        assert!(calls.can_send_to(PEER, Instant(30)));
         calls.remove_ended_backoffs(Instant(30));
         assert_eq!(calls.deadline(), Instant::NEVER);
     }
@@ -288,7 +321,7 @@ mod tests {
         let mut calls = Calls::default();
         let mut now = Instant(0);
         let mut backoff = |calls: &mut Calls, first_ms| {
-            calls.failed(PEER, now, first_ms);
+            calls.back_off_exponentially(PEER, now, first_ms);
             let ms = calls.deadline().since(now);
             now = calls.deadline();
             ms
@@ -296,7 +329,7 @@ mod tests {
         for ms in [20, 40, 80, 160, 320, 500, 500] {
             assert_eq!(backoff(&mut calls, 20), ms);
         }
-        calls.succeeded(PEER);
+        calls.reset_failures(PEER);
         assert_eq!(backoff(&mut calls, 20), 20);
         assert_eq!(backoff(&mut calls, 20), 40);
         calls.clear();
@@ -307,9 +340,9 @@ mod tests {
     #[test]
     fn response_after_the_timeout_is_ignored() {
         let mut calls = Calls::default();
-        let id = calls.begin(call(CallKind::Fetch), Instant(50));
+        let id = calls.register(call(CallKind::Fetch), Instant(50));
         assert!(calls.take_expired(Instant(49)).is_empty());
         assert_eq!(calls.take_expired(Instant(50)).len(), 1);
-        assert!(calls.end(id).is_none());
+        assert!(calls.take(id).is_none());
     }
 }

@@ -1,37 +1,57 @@
-//! Since when other voters have not responded. It outlives role changes.
+//! Since when each other voter has not responded. This state outlives role changes.
 
 use std::collections::BTreeMap;
 
 use crate::raft::messages::VoterNode;
 use crate::types::{CallId, Instant, NodeId};
 
-/// The start of each outage, and the newest request in it.
+/// The voters from which this node awaits a response or a connection.
 #[derive(Debug, Default)]
-pub(super) struct Outages(BTreeMap<NodeId, (Instant, Option<CallId>)>);
+pub(super) struct VoterOutages {
+    by_voter: BTreeMap<NodeId, Outage>,
+}
 
-impl Outages {
-    /// A request was sent to a node or, without `call`, its connection failed.
-    pub(super) fn begin(
+/// The time in which one voter has shown no sign of life.
+#[derive(Debug)]
+struct Outage {
+    since: Instant,
+    /// The request whose response ends the outage; `None` after a failed connection.
+    newest_call: Option<CallId>,
+}
+
+impl VoterOutages {
+    /// Starts or continues the outage of `voter`: this node has sent it the request `call`, or with
+    /// `None`, has failed to connect. Nodes that are not among the `voters` are forgotten.
+    pub(super) fn record(
         &mut self,
-        id: NodeId,
+        voter: NodeId,
         call: Option<CallId>,
         now: Instant,
         voters: &[VoterNode],
     ) {
-        self.0.entry(id).or_insert((now, call)).1 = call;
-        self.0
-            .retain(|id, _| voters.iter().any(|it| it.key.id == *id));
+        let outage = self.by_voter.entry(voter).or_insert(Outage {
+            since: now,
+            newest_call: None,
+        });
+        outage.newest_call = call;
+
+        self.by_voter
+            .retain(|id, _| voters.iter().any(|voter| voter.key.id == *id));
     }
 
-    pub(super) fn responded(&mut self, call: CallId) {
-        self.0.retain(|_, (_, newest)| *newest != Some(call));
+    /// Ends the outage of the voter whose newest request is `call`.
+    pub(super) fn on_response(&mut self, call: CallId) {
+        self.by_voter
+            .retain(|_, outage| outage.newest_call != Some(call));
     }
 
-    pub(super) fn connected(&mut self, id: NodeId) {
-        self.0.remove(&id);
+    /// Ends the outage of a voter that has accepted a connection.
+    pub(super) fn on_connected(&mut self, voter: NodeId) {
+        self.by_voter.remove(&voter);
     }
 
-    pub(super) fn since(&self, id: NodeId) -> Option<Instant> {
-        self.0.get(&id).map(|(since, _)| *since)
+    /// When the outage of `voter` began; `None` if it has responded since the last request.
+    pub(super) fn since(&self, voter: NodeId) -> Option<Instant> {
+        self.by_voter.get(&voter).map(|outage| outage.since)
     }
 }

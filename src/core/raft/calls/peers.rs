@@ -1,4 +1,4 @@
-//! What requests and connections have shown about other nodes. It outlives role changes.
+//! What requests and connections have shown about other nodes. This state outlives role changes.
 
 use super::Calls;
 use crate::raft::output::{Output, Peer};
@@ -6,65 +6,76 @@ use crate::raft::voters::Voters;
 use crate::types::{CallId, Instant, NodeId};
 
 impl Calls {
-    /// See [`crate::raft::Input::PeerUnreachable`].
-    pub(in crate::raft) fn peer_unreachable(
+    /// A connection to `peer` has failed, so it counts as silent.
+    pub(in crate::raft) fn on_peer_unreachable(
         &mut self,
         peer: NodeId,
         voters: &Voters,
         now: Instant,
     ) {
-        self.outages.begin(peer, None, now, voters.nodes());
+        self.outages.record(peer, None, now, voters.nodes());
     }
 
-    /// See [`crate::raft::Input::PeerFound`].
-    pub(in crate::raft) fn peer_found(&mut self, peer: NodeId, pre_vote: bool, voters: &Voters) {
-        self.outages.connected(peer);
-        let is_voter = voters.ids().contains(&peer);
-        let (known, other) = match pre_vote {
-            true => (&mut self.with_pre_vote, &mut self.without_pre_vote),
-            false => (&mut self.without_pre_vote, &mut self.with_pre_vote),
+    /// A connection to `peer` is open, and its ApiVersions show whether it has the pre-vote.
+    pub(in crate::raft) fn on_peer_connected(
+        &mut self,
+        peer: NodeId,
+        has_pre_vote: bool,
+        voters: &Voters,
+    ) {
+        self.outages.on_connected(peer);
+
+        // The peer may have been upgraded or downgraded since its last connection.
+        let (matching_set, other_set) = if has_pre_vote {
+            (&mut self.with_pre_vote, &mut self.without_pre_vote)
+        } else {
+            (&mut self.without_pre_vote, &mut self.with_pre_vote)
         };
-        other.remove(&peer);
-        if is_voter {
-            known.insert(peer);
+        other_set.remove(&peer);
+        if voters.ids().contains(&peer) {
+            matching_set.insert(peer);
         }
     }
 
-    /// The receiver of a request has sent bytes, perhaps after the timeout.
-    pub(super) fn note_response(&mut self, id: CallId) {
-        self.outages.responded(id);
+    /// The receiver of the request `id` has sent bytes, so it is alive, even if the request has
+    /// already timed out.
+    pub(super) fn on_sign_of_life(&mut self, id: CallId) {
+        self.outages.on_response(id);
     }
 
-    /// Since when a voter has not responded.
-    pub(in crate::raft) fn silent_since(&self, id: NodeId) -> Option<Instant> {
-        self.outages.since(id)
+    /// Since when this node has been waiting for a response of `voter`, or for a connection to it.
+    pub(in crate::raft) fn silent_since(&self, voter: NodeId) -> Option<Instant> {
+        self.outages.since(voter)
     }
 
-    pub(super) fn note_without_pre_vote(&mut self, id: NodeId) {
-        self.without_pre_vote.insert(id);
+    /// Records that `voter` does not support the pre-vote.
+    pub(in crate::raft) fn record_missing_pre_vote(&mut self, voter: NodeId) {
+        self.without_pre_vote.insert(voter);
     }
 
-    /// Whether a voter is known to support the pre-vote.
-    pub(in crate::raft) fn has_pre_vote(&self, id: NodeId) -> bool {
-        self.with_pre_vote.contains(&id)
+    /// Whether `voter` is known to support the pre-vote.
+    pub(in crate::raft) fn has_pre_vote(&self, voter: NodeId) -> bool {
+        self.with_pre_vote.contains(&voter)
     }
 
-    /// Whether a voter is known not to support it.
-    pub(in crate::raft) fn lacks_pre_vote(&self, id: NodeId) -> bool {
-        self.without_pre_vote.contains(&id)
+    /// Whether `voter` is known not to support the pre-vote.
+    pub(in crate::raft) fn lacks_pre_vote(&self, voter: NodeId) -> bool {
+        self.without_pre_vote.contains(&voter)
     }
 
-    /// Returns the number of top-level errors, including this one.
-    pub(super) fn count_top_error(&mut self) -> u64 {
-        self.top_errors += 1;
-        self.top_errors
+    /// Counts a response with a top-level error. Returns how many there have been.
+    pub(super) fn count_top_level_error(&mut self) -> u64 {
+        self.top_level_errors += 1;
+        self.top_level_errors
     }
 
-    /// The command to keep these connections, unless the driver has it already.
-    pub(in crate::raft) fn keep_open(&mut self, wanted: Vec<Peer>) -> Option<Output> {
-        (wanted != self.connections).then(|| {
-            self.connections.clone_from(&wanted);
-            Output::KeepOpen(wanted)
-        })
+    /// The command that makes the driver keep connections to the `wanted` peers; `None` if that
+    /// list has not changed.
+    pub(in crate::raft) fn update_connections(&mut self, wanted: Vec<Peer>) -> Option<Output> {
+        if wanted == self.connections {
+            return None;
+        }
+        self.connections.clone_from(&wanted);
+        Some(Output::KeepOpen(wanted))
     }
 }

@@ -1,76 +1,94 @@
-//! Whether a node grants a vote (KIP-595) or a pre-vote (KIP-996).
+//! The rule that grants a vote (KIP-595) or a pre-vote (KIP-996), and the tally of the responses.
 
 use crate::types::{NodeId, ReplicaKey};
 
-/// The voter's state. The candidate has the same epoch: a voter first enters a higher epoch, and
-/// rejects a lower one.
+/// The part of a node's role that decides its response to a Vote request. The request has the same
+/// epoch as the node, because the node has already entered a higher epoch, or rejected a lower one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::raft) enum VoteState {
-    /// Unattached or prospective.
-    Available {
+    /// The node is unattached or prospective.
+    NotFollowing {
+        /// The candidate that got the node's vote in this epoch.
         voted: Option<ReplicaKey>,
+        /// The leader of this epoch, if the node knows it.
         leader: Option<NodeId>,
     },
-    /// Candidate or resigned: the vote went to the node itself.
-    Used,
+    /// The node is a candidate, or a leader that has resigned.
+    VotedForItself,
     Follower {
-        /// It has fetched in this epoch, and the leader may still be alive.
-        has_leader: bool,
+        /// Whether the follower has fetched from its leader, and that leader may still be alive.
+        has_live_leader: bool,
     },
     Leader,
 }
 
-/// `up_to_date`: the candidate's log is not behind that of the voter.
-///
-/// A pre-vote has no consequences, so the state forbids it only beside a living leader.
+/// Whether standard KRaft grants the vote or pre-vote. `is_log_up_to_date` says that the
+/// candidate's log is not behind the voter's log.
 pub(super) fn is_granted(
     state: VoteState,
-    pre_vote: bool,
+    is_pre_vote: bool,
     candidate: ReplicaKey,
-    up_to_date: bool,
+    is_log_up_to_date: bool,
 ) -> bool {
-    if pre_vote {
-        let led = matches!(
-            state,
-            VoteState::Leader | VoteState::Follower { has_leader: true }
-        );
-        return up_to_date && !led;
+    // A pre-vote promises nothing, so an earlier vote does not forbid it. But a working leader
+    // does: a voter that was cut off must not depose that leader when it returns.
+    if is_pre_vote {
+        let has_live_leader = match state {
+            VoteState::Leader => true,
+            VoteState::Follower { has_live_leader } => has_live_leader,
+            VoteState::NotFollowing { .. } | VoteState::VotedForItself => false,
+        };
+        return is_log_up_to_date && !has_live_leader;
     }
+
     match state {
-        VoteState::Available {
+        // A node has one vote in an epoch. It repeats that vote, in case the response was lost.
+        VoteState::NotFollowing {
             voted: Some(voted), ..
         } => voted.names(candidate),
-        VoteState::Available { leader: None, .. } => up_to_date,
+        VoteState::NotFollowing { leader: None, .. } => is_log_up_to_date,
+        // The epoch already has a leader, or this node has voted for itself.
         _ => false,
     }
 }
 
-/// Results of vote requests.
+/// The responses to this node's requests for votes or pre-votes.
 #[derive(Clone, Debug, Default)]
-pub(in crate::raft) struct Votes {
-    /// Includes this node.
+pub(in crate::raft) struct VoteTally {
+    /// The voters that have granted the request, including this node.
     pub(in crate::raft) granted: Vec<NodeId>,
     pub(in crate::raft) rejected: Vec<NodeId>,
-    /// Voters that refuse connections.
+    /// The voters that refuse connections, or have probably failed.
     pub(in crate::raft) unreachable: Vec<NodeId>,
-    /// One of the granted votes is unproven.
-    pub(in crate::raft) is_unproven: bool,
+    /// Whether a voter has lost data, and cannot prove that this node has all committed records.
+    pub(in crate::raft) has_unproven_vote: bool,
 }
 
-impl Votes {
-    pub(in crate::raft) fn of(own: NodeId) -> Self {
+impl VoteTally {
+    /// A tally that has only this node's vote for itself.
+    pub(in crate::raft) fn with_local_vote(local_id: NodeId) -> Self {
         Self {
-            granted: vec![own],
+            granted: vec![local_id],
             ..Self::default()
         }
     }
 
-    pub(in crate::raft) fn add(&mut self, id: NodeId, granted: bool) {
-        match granted {
-            true => self.granted.push(id),
-            false => self.rejected.push(id),
+    pub(in crate::raft) fn record_response(&mut self, voter: NodeId, is_granted: bool) {
+        if is_granted {
+            self.granted.push(voter);
+        } else {
+            self.rejected.push(voter);
         }
-        self.unreachable.retain(|it| *it != id);
+        self.unreachable.retain(|other| *other != voter);
+    }
+
+    pub(in crate::raft) fn record_unreachable(&mut self, voter: NodeId) {
+        self.unreachable.retain(|other| *other != voter);
+        self.unreachable.push(voter);
+    }
+
+    pub(in crate::raft) fn has_response_of(&self, voter: NodeId) -> bool {
+        self.granted.contains(&voter) || self.rejected.contains(&voter)
     }
 }
 
@@ -87,7 +105,7 @@ mod tests {
     }
 
     fn free(voted: Option<ReplicaKey>, leader: Option<i32>) -> VoteState {
-        VoteState::Available {
+        VoteState::NotFollowing {
             voted,
             leader: leader.map(NodeId),
         }
@@ -105,13 +123,17 @@ mod tests {
             (free(Some(key(2, 0)), None), [true, true, true, false]),
             (free(Some(key(2, 21)), None), [false, false, true, false]),
             (free(Some(key(3, 20)), None), [false, false, true, false]),
-            (VoteState::Used, [false, false, true, false]),
+            (VoteState::VotedForItself, [false, false, true, false]),
             (
-                VoteState::Follower { has_leader: false },
+                VoteState::Follower {
+                    has_live_leader: false,
+                },
                 [false, false, true, false],
             ),
             (
-                VoteState::Follower { has_leader: true },
+                VoteState::Follower {
+                    has_live_leader: true,
+                },
                 [false, false, false, false],
             ),
             (VoteState::Leader, [false, false, false, false]),

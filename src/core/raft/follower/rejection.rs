@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-/// The text begins with "it" (the leader) or with the cause.
+/// Why a follower rejects a response of its leader. Each variant has the detail for the log, in
+/// which "it" is the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::raft) enum Rejection {
     /// The leader lacks records that are committed. This node may have the last copy.
@@ -15,9 +16,10 @@ pub(in crate::raft) enum Rejection {
 }
 
 impl Rejection {
-    /// `again`: the previous response of this leader was rejected, too. A single invalid response
-    /// needs no action, because the follower repeats the request.
-    pub(super) const fn advice(self, again: bool) -> Option<&'static str> {
+    /// What the operator can do. `is_repeated` says that the last rejected response came from the
+    /// same leader. A single invalid response needs no action, because the follower repeats the
+    /// request.
+    pub(super) const fn advice(self, is_repeated: bool) -> Option<&'static str> {
         match self {
             Self::LostCommitted(_) => Some(
                 "the leader lost committed metadata: keep this node's metadata directory as it \
@@ -32,7 +34,7 @@ impl Rejection {
                  metadata directory from a valid copy, or, if the other voters are a majority \
                  without it, move the directory away and format it again, so that they refill it",
             ),
-            Self::InvalidResponse(_) if again => Some(
+            Self::InvalidResponse(_) if is_repeated => Some(
                 "stop the leader's process, so that another node leads; if that one is rejected, \
                  too, check this node's metadata directory with kraftd fsck",
             ),

@@ -1,4 +1,5 @@
-//! The directory ids with which processes fetch as a static voter.
+//! The directory ids with which processes fetch under the node id of a static voter.
+//! `identity.rs` explains why the leader tracks them.
 //!
 //! Known limits:
 //!
@@ -12,118 +13,151 @@ use std::collections::BTreeMap;
 use crate::types::ids::base64url;
 use crate::types::{Instant, NodeId, ReplicaKey, Uuid};
 
-/// Two changes of the directory id within this time show two processes. It is twice the longest
-/// time between the fetches of a replica. Safety does not depend on it.
+/// If the directory id in the fetches of one node id changes twice within this time, two processes
+/// use that id. It is twice the longest time between the fetches of a replica. Safety does not
+/// depend on it.
 const ALTERNATION_MS: u64 = 1_000;
 
-/// A confirmation that takes longer is worth a warning.
-const CONFIRMATION_MS: u64 = 2_000;
+/// The leader warns if a voter's address has not confirmed a directory id within this time.
+const CONFIRMATION_WARNING_MS: u64 = 2_000;
 
 /// The time between two warnings about one voter.
-const WARNING_MS: u64 = 10_000;
+const WARNING_INTERVAL_MS: u64 = 10_000;
 
-/// The fetches with the id of one static voter.
+/// The claim of a fetching process, with its directory id, to be a certain static voter.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Claim {
-    /// The directory id of the last fetch.
+pub(super) struct DirectoryClaim {
+    /// The directory id in the last fetch with the voter's node id.
     pub(super) directory: Uuid,
-    /// The first of the fetches in a row with `directory`.
+    /// Since when all those fetches have had `directory`.
     pub(super) since: Instant,
-    /// The directory id before that.
-    pub(super) previous: Option<Uuid>,
-    /// Two processes use the id until this time.
-    pub(super) shared_until: Instant,
-    pub(super) is_confirmed: bool,
-    /// The address does not respond, and nothing shows a second process.
+    /// The directory id that the fetches had before.
+    pub(super) previous_directory: Option<Uuid>,
+    /// Until this time, two processes are assumed to use the node id.
+    shared_until: Instant,
+    /// Whether the controller at the voter's address has confirmed `directory`.
+    is_confirmed: bool,
+    /// Whether the claim counts without a confirmation, because the voter's address does not
+    /// respond and nothing shows a second process.
     pub(super) is_presumed: bool,
-    /// A fetch needs a request for the confirmation.
-    pub(super) is_request_due: bool,
-    /// The directory id in the last BeginQuorumEpoch, if that requested a confirmation.
-    pub(super) requested: Option<Uuid>,
-    /// The last warning since the fetches stopped to count.
-    pub(super) warned_at: Option<Instant>,
+    /// Whether the leader has to send BeginQuorumEpoch to get a confirmation.
+    pub(super) needs_confirmation: bool,
+    /// The directory id that the last BeginQuorumEpoch has asked the voter to confirm.
+    requested_directory: Option<Uuid>,
+    /// When the leader last warned that the fetches do not count.
+    warned_at: Option<Instant>,
 }
 
-impl Claim {
-    pub(super) const fn counts(&self) -> bool {
+impl DirectoryClaim {
+    pub(super) fn new(directory: Uuid, now: Instant) -> Self {
+        Self {
+            directory,
+            since: now,
+            ..Self::default()
+        }
+    }
+
+    /// Whether fetches with the claimed directory id count as those of the voter.
+    pub(super) const fn is_trusted(&self) -> bool {
         self.is_confirmed || self.is_presumed
     }
 
-    /// Returns whether two processes use the id.
-    pub(super) fn fetched(&mut self, key: ReplicaKey, now: Instant) -> bool {
-        if key.directory != self.directory {
-            if self.previous.is_some() && now.since(self.since) < ALTERNATION_MS {
-                self.shared_until = now.plus_ms(ALTERNATION_MS);
-            }
-            self.previous = Some(std::mem::replace(&mut self.directory, key.directory));
-            (self.since, self.is_confirmed) = (now, false);
-        }
-        self.is_request_due = !self.is_confirmed && now >= self.shared_until;
+    /// Whether two processes have recently alternated with the voter's node id.
+    pub(super) fn is_shared(&self, now: Instant) -> bool {
         now < self.shared_until
     }
 
+    /// A fetch with the voter's node id has come from `directory`. A new directory id needs a new
+    /// confirmation.
+    pub(super) fn on_fetch(&mut self, directory: Uuid, now: Instant) {
+        if directory != self.directory {
+            if self.previous_directory.is_some() && now.since(self.since) < ALTERNATION_MS {
+                self.shared_until = now.plus_ms(ALTERNATION_MS);
+            }
+            self.previous_directory = Some(self.directory);
+            self.directory = directory;
+            self.since = now;
+            self.is_confirmed = false;
+        }
+        self.needs_confirmation = !self.is_confirmed && !self.is_shared(now);
+    }
+
+    /// Tells the operator from time to time why the fetches of voter `id` do not count.
     pub(super) fn warn_if_due(&mut self, id: NodeId, now: Instant) {
-        if self.counts() || self.warned_at.is_some_and(|at| now.since(at) < WARNING_MS) {
+        let is_recent = |at| now.since(at) < WARNING_INTERVAL_MS;
+        if self.is_trusted() || self.warned_at.is_some_and(is_recent) {
             return;
         }
+
         let directory = base64url(self.directory);
-        if let Some(other) = self.previous.filter(|_| now < self.shared_until) {
+        if self.is_shared(now)
+            && let Some(other) = self.previous_directory
+        {
             tracing::warn!(
                 "Voter {id} does not count: two processes fetch with its id, from the directories \
                  {} and {directory}. Stop the one that is not the controller, and give it another \
                  node.id",
                 base64url(other)
             );
-        } else if now.since(self.since) >= CONFIRMATION_MS {
+            self.warned_at = Some(now);
+        } else if now.since(self.since) >= CONFIRMATION_WARNING_MS {
             tracing::warn!(
                 "Voter {id} does not count: a process fetches with its id from the directory \
                  {directory}, but no controller at its address confirms that directory. If that \
                  process is the voter, check controller.quorum.voters, the network and the login; \
                  otherwise give it another node.id"
             );
-        } else {
-            return;
+            self.warned_at = Some(now);
         }
-        self.warned_at = Some(now);
     }
 }
 
-/// What the leader knows about the processes of the static voters.
+/// What the leader knows about the processes that fetch as the static voters.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Identities(pub(super) BTreeMap<NodeId, Claim>);
+pub(super) struct DirectoryClaims {
+    pub(super) by_voter: BTreeMap<NodeId, DirectoryClaim>,
+}
 
-impl Identities {
-    /// Whether a voter needs BeginQuorumEpoch for a confirmation.
-    pub(super) fn is_any_request_due(&self) -> bool {
-        self.0.values().any(|claim| claim.is_request_due)
+impl DirectoryClaims {
+    /// Whether any voter has to get BeginQuorumEpoch, to confirm its directory id.
+    pub(super) fn needs_any_confirmation(&self) -> bool {
+        self.by_voter.values().any(|claim| claim.needs_confirmation)
     }
 
-    pub(super) fn is_request_due(&self, id: NodeId) -> bool {
-        self.0.get(&id).is_some_and(|claim| claim.is_request_due)
+    pub(super) fn needs_confirmation(&self, voter: NodeId) -> bool {
+        let claim = self.by_voter.get(&voter);
+        claim.is_some_and(|claim| claim.needs_confirmation)
     }
 
-    /// The leader sends BeginQuorumEpoch to `voter`. Returns the receiver that the request names.
+    /// Records that the leader sends BeginQuorumEpoch to `voter`. Returns the receiver that the
+    /// request names: with the claimed directory id, if that needs a confirmation.
     pub(super) fn begin_request(&mut self, voter: ReplicaKey) -> ReplicaKey {
-        let Some(claim) = self.0.get_mut(&voter.id) else {
+        let Some(claim) = self.by_voter.get_mut(&voter.id) else {
             return voter;
         };
-        let is_due = std::mem::take(&mut claim.is_request_due) && voter.directory.is_nil();
-        claim.requested = is_due.then_some(claim.directory);
+
+        let requests_confirmation = claim.needs_confirmation && voter.directory.is_nil();
+        claim.needs_confirmation = false;
+        claim.requested_directory = requests_confirmation.then_some(claim.directory);
         ReplicaKey {
-            directory: claim.requested.unwrap_or(voter.directory),
-            ..voter
+            id: voter.id,
+            directory: claim.requested_directory.unwrap_or(voter.directory),
         }
     }
 
-    /// Returns whether the accepted request confirms the directory id of the last fetch.
-    pub(super) fn request_accepted(&mut self, id: NodeId, now: Instant) -> bool {
-        let Some(claim) = self.0.get_mut(&id) else {
+    /// Voter `id` has accepted BeginQuorumEpoch. Confirms its claim if that request has named the
+    /// directory id of the last fetch, and returns whether it has.
+    pub(super) fn confirm_if_requested(&mut self, id: NodeId, now: Instant) -> bool {
+        let Some(claim) = self.by_voter.get_mut(&id) else {
             return false;
         };
-        if claim.requested.take() != Some(claim.directory) || now < claim.shared_until {
+        let requested_directory = claim.requested_directory.take();
+        if requested_directory != Some(claim.directory) || claim.is_shared(now) {
             return false;
         }
-        (claim.is_confirmed, claim.is_request_due) = (true, false);
+
+        claim.is_confirmed = true;
+        claim.needs_confirmation = false;
         if claim.warned_at.take().is_some() {
             let directory = base64url(claim.directory);
             tracing::info!("Voter {id} counts again: its address confirmed directory {directory}");

@@ -1,4 +1,5 @@
-//! Which process is a static voter.
+//! The leader announces its epoch with BeginQuorumEpoch (KIP-595). kraftd also uses that request to
+//! find out which process is a static voter.
 //!
 //! A static voter has no directory id in the voter set, so any process can fetch with its id, such
 //! as a broker that kept the id of a combined node. But candidates request votes at the voter's
@@ -10,111 +11,130 @@
 //! two processes use the id, and the leader confirms neither.
 //!
 //! An address that does not respond is no evidence: the voter may be behind a firewall. Its fetches
-//! then count without the confirmation, as in Kafka, unless this process has seen two with its id.
+//! then count without the confirmation, as in Kafka, unless the leader's process has seen two
+//! processes with its id.
 //!
-//! Two processes with the same directory id look like one.
+//! This is safe because it only ignores acknowledgements that Kafka would count.
 
-use super::AsLeader;
-use super::claims::Claim;
+use super::LeaderContext;
+use super::claims::DirectoryClaim;
 use crate::raft::calls::CallKind;
-use crate::raft::messages::{BeginQuorumEpochRequest, RaftError, Request};
+use crate::raft::messages::{BeginQuorumEpochRequest, RaftError, Request, SimpleResponse};
 use crate::raft::output::PeerName;
 use crate::raft::step::Step;
 use crate::types::{ErrorCode, Instant, NodeId, ReplicaKey};
 
-/// The time that an address has for its response.
-const RESPONSE_MS: u64 = 1_000;
+/// If a voter's address has not responded for this long, its fetches count without a confirmation.
+const UNREACHABLE_AFTER_MS: u64 = 1_000;
 
-impl AsLeader<'_> {
-    /// A Fetch or FetchSnapshot for the epoch of this leader arrived.
-    pub(in crate::raft) fn note_fetch(&mut self, key: ReplicaKey, now: Instant) {
-        let is_static = self
-            .voters
-            .find(key)
-            .is_some_and(|it| it.key.directory.is_nil());
-        if is_static && key.id != self.config.node.id {
-            let claims = &mut self.state.identities.0;
-            let claim = claims.entry(key.id).or_insert_with(|| Claim {
-                directory: key.directory,
-                since: now,
-                ..Claim::default()
-            });
-            if claim.fetched(key, now) {
-                self.voters.note_shared(key.id);
-            }
-            let is_silent = |since| now.since(since) >= RESPONSE_MS;
-            claim.is_presumed = claim.previous.is_none()
-                && !self.voters.is_shared(key.id)
-                && self.calls.silent_since(key.id).is_some_and(is_silent);
-            claim.warn_if_due(key.id, now);
-            // The voter may just have started, after requests that failed.
-            if claim.is_request_due && claim.since == now {
-                self.calls.end_backoff(PeerName::Node(key.id));
-            }
-        }
-    }
-
-    /// Whether `key` has the id of a static voter, but may be another process.
-    pub(super) fn is_unconfirmed(&self, key: ReplicaKey) -> bool {
-        let Some(voter) = self.voters.find(key) else {
-            return false;
-        };
-        let claim = self.state.identities.0.get(&key.id);
-        voter.key.directory.is_nil()
-            && !claim.is_some_and(|it| it.counts() && it.directory == key.directory)
-    }
-
-    /// To voters that do not fetch, or whose directory id needs a confirmation.
+impl LeaderContext<'_> {
+    /// Sends BeginQuorumEpoch to each voter that has not fetched recently, or whose directory id
+    /// needs a confirmation.
     pub(in crate::raft) fn send_begin_quorum_epoch(&mut self, step: &mut Step) {
         let now = step.now.instant;
-        let due = self.state.contact.begin_due(now);
-        for id in &due {
-            self.state.contact.begin_sent(*id, now);
+        let not_fetching = self.state.check_quorum.due_announcements(now);
+        for voter in &not_fetching {
+            self.state.check_quorum.postpone_announcement(*voter, now);
         }
-        if due.is_empty() && !self.state.identities.is_any_request_due() {
+        if not_fetching.is_empty() && !self.state.directory_claims.needs_any_confirmation() {
             return;
         }
-        for (node, peer) in self.voters.peers(self.config) {
-            let is_due =
-                due.contains(&node.key.id) || self.state.identities.is_request_due(node.key.id);
-            if !is_due || !self.calls.is_free(peer.name, now) {
+
+        for (voter, peer) in self.voters.peers(self.config) {
+            let claims = &mut self.state.directory_claims;
+            let id = voter.key.id;
+            let is_due = not_fetching.contains(&id) || claims.needs_confirmation(id);
+            if !is_due || !self.calls.can_send_to(peer.name, now) {
                 continue;
             }
-            let voter = self.state.identities.begin_request(node.key);
+
+            let receiver = claims.begin_request(voter.key);
             let request = Request::BeginQuorumEpoch(BeginQuorumEpochRequest {
                 cluster_id: self.config.request_cluster_id(),
-                voter: Some(voter),
+                voter: Some(receiver),
                 leader_id: self.config.node.id,
                 epoch: self.epoch,
-                endpoints: self.voters.own_endpoints(self.config).cloned().collect(),
+                endpoints: self.voters.local_endpoints(self.config).cloned().collect(),
             });
             self.send(peer, CallKind::BeginQuorumEpoch, request.into(), step);
         }
     }
 
-    /// The node at the address of voter `id` accepted BeginQuorumEpoch.
-    pub(in crate::raft) fn begin_accepted(
+    /// The node at the address of `voter` has accepted BeginQuorumEpoch.
+    pub(in crate::raft) fn on_begin_quorum_epoch_accepted(
         &mut self,
-        id: NodeId,
-        is_replicating: bool,
+        voter: NodeId,
+        response: &SimpleResponse,
         step: &mut Step,
     ) {
-        if is_replicating {
-            self.state.contact.fetched(id, step.now.instant);
+        // A voter that still writes or receives its last records cannot fetch; see `slow_disk.rs`.
+        let now = step.now.instant;
+        if response.is_replicating {
+            self.state.on_voter_contact(voter, now);
         }
-        if self.state.identities.request_accepted(id, step.now.instant) {
-            // A fetch of the voter may be waiting, and counts now.
+
+        // A fetch of the voter may be waiting, and counts as an acknowledgement now.
+        let is_confirmed = self.state.directory_claims.confirm_if_requested(voter, now);
+        if is_confirmed {
             self.complete_waiting_fetches(step);
         }
     }
 
-    /// The same node rejected it.
-    pub(in crate::raft) fn begin_rejected(&mut self, id: NodeId, error: RaftError) {
+    /// The node at the address of `voter` has rejected BeginQuorumEpoch. If it has another
+    /// directory id than the request, the process that fetches is not that voter.
+    pub(in crate::raft) fn on_begin_quorum_epoch_rejected(
+        &mut self,
+        voter: NodeId,
+        error: RaftError,
+    ) {
         if error.code() == ErrorCode::InvalidVoterKey
-            && let Some(claim) = self.state.identities.0.get_mut(&id)
+            && let Some(claim) = self.state.directory_claims.by_voter.get_mut(&voter)
         {
             claim.is_presumed = false;
-            self.voters.note_shared(id);
+            self.voters.record_shared_id(voter);
         }
+    }
+
+    /// Records the directory id in a Fetch or FetchSnapshot for this leader's epoch, if its sender
+    /// has the id of a static voter.
+    pub(in crate::raft) fn track_directory_claim(&mut self, replica: ReplicaKey, now: Instant) {
+        if !self.has_static_voter_id(replica) || replica.id == self.config.node.id {
+            return;
+        }
+
+        let id = replica.id;
+        let claims = &mut self.state.directory_claims.by_voter;
+        let claim = claims
+            .entry(id)
+            .or_insert_with(|| DirectoryClaim::new(replica.directory, now));
+        claim.on_fetch(replica.directory, now);
+        if claim.is_shared(now) {
+            self.voters.record_shared_id(id);
+        }
+
+        let silent_since = self.calls.silent_since(id);
+        let is_address_silent =
+            silent_since.is_some_and(|at| now.since(at) >= UNREACHABLE_AFTER_MS);
+        let has_second_process = claim.previous_directory.is_some() || self.voters.is_id_shared(id);
+        claim.is_presumed = is_address_silent && !has_second_process;
+        claim.warn_if_due(id, now);
+
+        // The voter may just have started, after requests to it have failed.
+        if claim.needs_confirmation && claim.since == now {
+            self.calls.end_backoff(PeerName::Node(id));
+        }
+    }
+
+    /// Whether `replica` has the id of a static voter, but may be another process.
+    pub(super) fn is_unconfirmed(&self, replica: ReplicaKey) -> bool {
+        let claim = self.state.directory_claims.by_voter.get(&replica.id);
+        let is_trusted =
+            claim.is_some_and(|claim| claim.is_trusted() && claim.directory == replica.directory);
+        self.has_static_voter_id(replica) && !is_trusted
+    }
+
+    fn has_static_voter_id(&self, replica: ReplicaKey) -> bool {
+        let voter = self.voters.find(replica);
+        voter.is_some_and(|voter| voter.key.directory.is_nil())
     }
 }

@@ -1,115 +1,127 @@
-//! The log ends that replicas acknowledged, and the high watermark that follows (KIP-595).
-//!
+//! The log ends that the replicas have acknowledged to the leader, and the offset that a majority
+//! has reached (KIP-595).
 
 use std::collections::BTreeMap;
 
 use crate::raft::messages::{FetchRequest, ReplicaState, VoterNode};
 use crate::types::{Instant, Now, Offset, ReplicaKey, Uuid};
 
-/// Observers are forgotten after this time without a fetch (KIP-595).
-pub(super) const OBSERVER_SESSION_MS: u64 = 300_000;
+/// The leader forgets an observer after this time without a fetch, as Kafka does.
+const OBSERVER_SESSION_MS: u64 = 300_000;
 
-/// A node cannot become a voter after this time without a fetch (KIP-853).
+/// An observer cannot become a voter after this time without a fetch (KIP-853).
 const JOIN_TIMEOUT_MS: u64 = 3_600_000;
 
-/// Limits the memory for invented ids: any peer can fetch as an observer.
+/// Limits the memory for observers, because any peer can fetch with invented ids.
 const OBSERVERS_MAX: usize = 10_000;
 
-/// How often silent observers are removed while the list is full.
-const CLEAN_INTERVAL_MS: u64 = 1_000;
+/// How often the leader removes silent observers while its list of observers is full.
+const CLEANUP_INTERVAL_MS: u64 = 1_000;
 
 /// A fetch can arrive this much later than a newer one of the same voter: a voter that looks for
 /// the leader also fetches through its bootstrap servers, and a proxy there can be slow.
 const OVERTAKEN_MS_MAX: u64 = 3_000;
 
-/// The largest offset that a majority has reached; `None` if it is unknown.
+/// The largest offset that a majority of the voters has reached. `ends` has the log end of each
+/// voter, or `None` if that is unknown.
 pub(super) fn majority_end(ends: &[Option<Offset>]) -> Option<Offset> {
-    ends.iter()
-        .flatten()
-        .copied()
-        .filter(|end| {
-            let reached = ends.iter().flatten().filter(|other| *other >= end).count();
-            reached * 2 > ends.len()
-        })
-        .max()
+    let known_ends = || ends.iter().flatten().copied();
+    let has_majority = |end: &Offset| {
+        let reached = known_ends().filter(|other| other >= end).count();
+        reached * 2 > ends.len()
+    };
+    known_ends().filter(has_majority).max()
 }
 
+/// What the fetches of one replica have shown to the leader.
 #[derive(Clone, Copy, Debug)]
-struct Replica {
-    /// Offset of its last valid fetch: all earlier records are durable there.
+struct TrackedReplica {
+    /// The offset of the replica's last valid fetch. All earlier records are durable on its disk.
     end: Offset,
-    /// Time of its last fetch.
     last_fetch_time: Instant,
-    /// When it last had all records.
-    caught_up: Option<Instant>,
-    /// The leader's log end at its last fetch.
+    /// When the replica last had all records of the leader.
+    caught_up_at: Option<Instant>,
+    /// The leader's log end at the time of the replica's last fetch.
     leader_end: Offset,
-    /// Its `end` at least [`OVERTAKEN_MS_MAX`] ago, or at its first fetch.
+    /// The replica's `end` at least [`OVERTAKEN_MS_MAX`] ago, or at its first fetch.
     settled_end: Offset,
-    /// The next `settled_end`, with the time of that fetch.
-    settling: (Instant, Offset),
+    /// The time and the offset of a later fetch, which becomes `settled_end` once it is old enough.
+    next_settled: (Instant, Offset),
 }
 
-impl Replica {
-    /// A fetch from below this offset cannot be an old one that a newer one has overtaken.
+impl TrackedReplica {
+    /// An offset that the replica acknowledged long enough ago: a fetch from below it cannot be an
+    /// old one that a newer fetch has overtaken.
     fn settled_end(&self, now: Instant) -> Offset {
-        let (since, settling_end) = self.settling;
+        let (next_fetched_at, next_end) = self.next_settled;
         if now.since(self.last_fetch_time) >= OVERTAKEN_MS_MAX {
             self.end
-        } else if now.since(since) >= OVERTAKEN_MS_MAX {
-            settling_end.min(self.end)
+        } else if now.since(next_fetched_at) >= OVERTAKEN_MS_MAX {
+            next_end.min(self.end)
         } else {
             self.settled_end.min(self.end)
         }
     }
 
-    fn is_silent(&self, now: Instant) -> bool {
+    fn has_session_expired(&self, now: Instant) -> bool {
         now.since(self.last_fetch_time) >= OBSERVER_SESSION_MS
+    }
+
+    fn describe(&self, key: ReplicaKey, now: Now) -> ReplicaState {
+        ReplicaState {
+            key,
+            log_end: self.end.0,
+            last_fetch: now.wall_at(self.last_fetch_time).0,
+            last_caught_up: self.caught_up_at.map_or(-1, |at| now.wall_at(at).0),
+        }
     }
 }
 
-/// The replicas that fetched in this epoch.
+/// The replication state of each replica that has fetched in the leader's epoch.
 #[derive(Clone, Debug, Default)]
-pub(in crate::raft) struct Progress {
-    voters: BTreeMap<ReplicaKey, Replica>,
-    observers: BTreeMap<ReplicaKey, Replica>,
-    /// Voters that lost state, with the log end when the leader noticed it.
-    recovering: BTreeMap<ReplicaKey, Offset>,
-    /// Time of the last removal of silent observers.
+pub(in crate::raft) struct ReplicaProgress {
+    voters: BTreeMap<ReplicaKey, TrackedReplica>,
+    observers: BTreeMap<ReplicaKey, TrackedReplica>,
+    /// The voters that have lost state, each with the leader's log end when the leader noticed it.
+    recovering_voters: BTreeMap<ReplicaKey, Offset>,
+    /// When silent observers were last removed.
     cleaned_at: Instant,
 }
 
-impl Progress {
-    /// `key` is the key in the voter set.
-    pub(super) fn voter_fetched(
+impl ReplicaProgress {
+    /// Records that a voter has fetched from offset `end`. `voter` is its key in the voter set.
+    pub(super) fn on_voter_fetch(
         &mut self,
         now: Now,
-        key: ReplicaKey,
+        voter: ReplicaKey,
         end: Offset,
         leader_end: Offset,
     ) {
-        record_fetch(&mut self.voters, now, key, end, leader_end);
+        record_fetch(&mut self.voters, now, voter, end, leader_end);
     }
 
-    /// Logs when a voter has lost state, and when it has caught up again.
-    pub(super) fn watch_recovery(
+    /// Logs when a fetch shows that a voter has lost state, and when that voter has caught up
+    /// again. This decides nothing.
+    pub(super) fn log_voter_recovery(
         &mut self,
-        key: ReplicaKey,
+        voter: ReplicaKey,
         fetch: &FetchRequest,
-        end: Offset,
+        leader_end: Offset,
         now: Instant,
     ) {
-        let (id, offset) = (key.id, Offset(fetch.fetch_offset));
-        if let Some(&target) = self.recovering.get(&key) {
-            if (target..=end).contains(&offset) {
-                self.recovering.remove(&key);
+        let id = voter.id;
+        let offset = Offset(fetch.fetch_offset);
+
+        if let Some(&target) = self.recovering_voters.get(&voter) {
+            if (target..=leader_end).contains(&offset) {
+                self.recovering_voters.remove(&voter);
                 tracing::info!("Voter {id} has recovered and counts again");
             }
-        } else if fetch.is_end_probe() {
-            self.recovering.insert(key, end);
+        } else if fetch.is_log_end_probe() {
+            self.recovering_voters.insert(voter, leader_end);
             tracing::warn!("Voter {id} is recovering and does not vote; its log says why");
-        } else if let Some(known) = self.contradicted_end(key, offset, now) {
-            self.recovering.insert(key, end);
+        } else if let Some(known) = self.contradicted_end(voter, offset, now) {
+            self.recovering_voters.insert(voter, leader_end);
             tracing::warn!(
                 "Voter {id} fetches from offset {offset}, but acknowledged records below {known}: \
                  its disk lost data, or two nodes use its id. Keep the other voters running until \
@@ -120,73 +132,78 @@ impl Progress {
 
     /// The log end that a voter has acknowledged, if a fetch from `offset` shows that the voter no
     /// longer has those records.
-    fn contradicted_end(&self, key: ReplicaKey, offset: Offset, now: Instant) -> Option<Offset> {
-        let replica = self.voters.get(&key)?;
+    fn contradicted_end(&self, voter: ReplicaKey, offset: Offset, now: Instant) -> Option<Offset> {
+        let replica = self.voters.get(&voter)?;
         (offset < replica.settled_end(now)).then_some(replica.end)
     }
 
-    /// An observer above the limit is served, but not listed.
-    pub(super) fn observer_fetched(
+    /// Records that an observer has fetched from offset `end`. If the list is full, a new observer
+    /// is served, but not listed.
+    pub(super) fn on_observer_fetch(
         &mut self,
         now: Now,
-        key: ReplicaKey,
+        observer: ReplicaKey,
         end: Offset,
         leader_end: Offset,
     ) {
-        if self.observers.len() >= OBSERVERS_MAX && !self.observers.contains_key(&key) {
-            // A search for each invented id would cost more than the memory.
-            if now.instant.since(self.cleaned_at) >= CLEAN_INTERVAL_MS {
-                self.remove_silent(now.instant);
+        if self.observers.len() >= OBSERVERS_MAX && !self.observers.contains_key(&observer) {
+            // A search for silent observers with each invented id would cost too much time.
+            if now.instant.since(self.cleaned_at) >= CLEANUP_INTERVAL_MS {
+                self.remove_silent_observers(now.instant);
             }
             if self.observers.len() >= OBSERVERS_MAX {
                 return;
             }
         }
-        record_fetch(&mut self.observers, now, key, end, leader_end);
+        record_fetch(&mut self.observers, now, observer, end, leader_end);
     }
 
-    /// Moves replicas between voters and observers after a change of the voter set. A static voter
-    /// is known by its id alone until the set contains its directory.
-    pub(super) fn update_voters(&mut self, nodes: &[VoterNode], own: ReplicaKey) {
-        let mut before = std::mem::take(&mut self.voters);
-        for node in nodes {
-            let unnamed = ReplicaKey {
-                id: node.key.id,
+    /// Moves replicas between the voters and the observers, after a change of the voter set.
+    pub(super) fn update_voters(&mut self, voters: &[VoterNode], local_key: ReplicaKey) {
+        let mut old_voters = std::mem::take(&mut self.voters);
+
+        for voter in voters {
+            // A static voter was known by its id alone, until the voter set got its directory id.
+            let static_key = ReplicaKey {
+                id: voter.key.id,
                 directory: Uuid::nil(),
             };
-            let known = before
-                .remove(&node.key)
-                .or_else(|| before.remove(&unnamed))
-                .or_else(|| self.observers.remove(&node.key));
+            let known = old_voters
+                .remove(&voter.key)
+                .or_else(|| old_voters.remove(&static_key))
+                .or_else(|| self.observers.remove(&voter.key));
             if let Some(replica) = known {
-                self.voters.insert(node.key, replica);
+                self.voters.insert(voter.key, replica);
             }
         }
-        before.retain(|key, _| key.id != own.id);
-        self.observers.extend(before);
+
+        // A removed voter keeps fetching, as an observer.
+        old_voters.retain(|key, _| key.id != local_key.id);
+        self.observers.extend(old_voters);
     }
 
-    /// Whether an observer can become a voter: it once had all records and still fetches.
-    pub(in crate::raft) fn is_caught_up(&self, key: ReplicaKey, now: Instant) -> bool {
-        self.observers.get(&key).is_some_and(|replica| {
-            replica.caught_up.is_some() && now.since(replica.last_fetch_time) < JOIN_TIMEOUT_MS
+    /// Whether an observer may become a voter: it has once had all records, and has fetched within
+    /// the last hour (KIP-853).
+    pub(in crate::raft) fn is_caught_up(&self, observer: ReplicaKey, now: Instant) -> bool {
+        self.observers.get(&observer).is_some_and(|replica| {
+            replica.caught_up_at.is_some() && now.since(replica.last_fetch_time) < JOIN_TIMEOUT_MS
         })
     }
 
     /// The time since a voter's last fetch; `None` if it has not fetched from this leader.
-    pub(in crate::raft) fn fetch_age_ms(&self, key: ReplicaKey, now: Instant) -> Option<u64> {
-        Some(now.since(self.voters.get(&key)?.last_fetch_time))
+    pub(in crate::raft) fn fetch_age_ms(&self, voter: ReplicaKey, now: Instant) -> Option<u64> {
+        Some(now.since(self.voters.get(&voter)?.last_fetch_time))
     }
 
-    /// The acknowledged log end of a voter.
-    pub(super) fn voter_end(&self, key: ReplicaKey) -> Option<Offset> {
-        self.voters.get(&key).map(|replica| replica.end)
+    /// The log end that a voter has acknowledged; `None` if it has not fetched from this leader.
+    pub(super) fn voter_end(&self, voter: ReplicaKey) -> Option<Offset> {
+        self.voters.get(&voter).map(|replica| replica.end)
     }
 
-    /// For DescribeQuorum.
+    /// The entry of a voter in the DescribeQuorum response.
     pub(in crate::raft) fn describe_voter(&self, key: ReplicaKey, now: Now) -> ReplicaState {
         match self.voters.get(&key) {
-            Some(replica) => describe(key, replica, now),
+            Some(replica) => replica.describe(key, now),
             None => ReplicaState {
                 key,
                 log_end: -1,
@@ -196,60 +213,59 @@ impl Progress {
         }
     }
 
-    /// For DescribeQuorum; without silent observers.
+    /// The entries of the observers in the DescribeQuorum response, without those that have been
+    /// silent for five minutes.
     pub(in crate::raft) fn describe_observers(&self, now: Now) -> Vec<ReplicaState> {
         self.observers
             .iter()
-            .filter(|(_, replica)| !replica.is_silent(now.instant))
-            .map(|(key, replica)| describe(*key, replica, now))
+            .filter(|(_, replica)| !replica.has_session_expired(now.instant))
+            .map(|(key, replica)| replica.describe(*key, now))
             .collect()
     }
 
-    fn remove_silent(&mut self, now: Instant) {
+    fn remove_silent_observers(&mut self, now: Instant) {
         self.cleaned_at = now;
-        self.observers.retain(|_, replica| !replica.is_silent(now));
+        self.observers
+            .retain(|_, replica| !replica.has_session_expired(now));
     }
 }
 
-fn describe(key: ReplicaKey, replica: &Replica, now: Now) -> ReplicaState {
-    ReplicaState {
-        key,
-        log_end: replica.end.0,
-        last_fetch: now.wall_at(replica.last_fetch_time).0,
-        last_caught_up: replica.caught_up.map_or(-1, |at| now.wall_at(at).0),
-    }
-}
-
-/// A replica is caught up now if it fetches from the leader's log end, and was caught up at its
-/// previous fetch if it now has what was the log end then (KIP-836).
+/// Records in `replicas` that the replica `key` has fetched from offset `end`.
 fn record_fetch(
-    replicas: &mut BTreeMap<ReplicaKey, Replica>,
+    replicas: &mut BTreeMap<ReplicaKey, TrackedReplica>,
     now: Now,
     key: ReplicaKey,
     end: Offset,
     leader_end: Offset,
 ) {
+    let now = now.instant;
     let before = replicas.get(&key).copied();
-    let caught_up = match before {
-        _ if end >= leader_end => Some(now.instant),
-        Some(before) if end >= before.leader_end => Some(before.last_fetch_time),
-        _ => before.and_then(|before| before.caught_up),
-    };
-    let settled_end = before.map_or(end, |before| before.settled_end(now.instant));
-    let settling = before.map(|before| before.settling);
-    let settling = settling.filter(|(since, _)| now.instant.since(*since) < OVERTAKEN_MS_MAX);
 
-    replicas.insert(
-        key,
-        Replica {
-            end,
-            last_fetch_time: now.instant,
-            caught_up,
-            leader_end,
-            settled_end,
-            settling: settling.unwrap_or((now.instant, end)),
-        },
-    );
+    // A replica is caught up now if it fetches from the leader's log end. It was caught up at its
+    // previous fetch if it now has what was the log end then (KIP-836).
+    let caught_up_at = match before {
+        _ if end >= leader_end => Some(now),
+        Some(before) if end >= before.leader_end => Some(before.last_fetch_time),
+        _ => before.and_then(|before| before.caught_up_at),
+    };
+
+    let settled_end = before.map_or(end, |before| before.settled_end(now));
+    let next_settled = match before.map(|before| before.next_settled) {
+        Some((fetched_at, offset)) if now.since(fetched_at) < OVERTAKEN_MS_MAX => {
+            (fetched_at, offset)
+        }
+        _ => (now, end),
+    };
+
+    let replica = TrackedReplica {
+        end,
+        last_fetch_time: now,
+        caught_up_at,
+        leader_end,
+        settled_end,
+        next_settled,
+    };
+    replicas.insert(key, replica);
 }
 
 #[cfg(test)]
@@ -297,14 +313,14 @@ mod tests {
     /// KIP-836: lastCaughtUpTimestamp.
     #[test]
     fn replica_with_the_previous_log_end_was_caught_up_then() {
-        let mut progress = Progress::default();
-        progress.observer_fetched(at(0), key(2), Offset(0), Offset(10));
+        let mut progress = ReplicaProgress::default();
+        progress.on_observer_fetch(at(0), key(2), Offset(0), Offset(10));
         assert_eq!(progress.describe_observers(at(0))[0].last_caught_up, -1);
-        progress.observer_fetched(at(5), key(2), Offset(10), Offset(12));
+        progress.on_observer_fetch(at(5), key(2), Offset(10), Offset(12));
         let last_fetch_time = &progress.describe_observers(at(5))[0];
         assert_eq!(last_fetch_time.last_caught_up, 1_000_000);
         assert_eq!(last_fetch_time.last_fetch, 1_000_005);
-        progress.observer_fetched(at(9), key(2), Offset(12), Offset(12));
+        progress.on_observer_fetch(at(9), key(2), Offset(12), Offset(12));
         assert_eq!(
             progress.describe_observers(at(9))[0].last_caught_up,
             1_000_009
@@ -314,15 +330,15 @@ mod tests {
     #[test]
     fn overtaken_fetch_is_no_loss_but_an_older_offset_is() {
         // The voter acknowledges one record each 100 ms, from offset 50 on.
-        let mut progress = Progress::default();
+        let mut progress = ReplicaProgress::default();
         let mut fetch_until = |ms: u64| {
             for tick in (0..=ms / 100).skip_while(|tick| *tick < 4 && ms > 300) {
                 let end = Offset(50 + tick.cast_signed());
-                progress.voter_fetched(at(tick * 100), key(2), end, end);
+                progress.on_voter_fetch(at(tick * 100), key(2), end, end);
             }
             progress.clone()
         };
-        let is_loss = |progress: &Progress, offset, ms| {
+        let is_loss = |progress: &ReplicaProgress, offset, ms| {
             let found = progress.contradicted_end(key(2), Offset(offset), Instant(ms));
             found.is_some()
         };
@@ -342,8 +358,8 @@ mod tests {
 
     #[test]
     fn ages_in_a_description_survive_a_step_of_the_wall_clock() {
-        let mut progress = Progress::default();
-        progress.observer_fetched(at(0), key(2), Offset(1), Offset(1));
+        let mut progress = ReplicaProgress::default();
+        progress.on_observer_fetch(at(0), key(2), Offset(1), Offset(1));
         for wall in [50_000, 9_000_000] {
             let now = Now {
                 wall: Timestamp(wall),
@@ -356,9 +372,9 @@ mod tests {
 
     #[test]
     fn observer_is_removed_after_five_minutes_without_fetch() {
-        let mut progress = Progress::default();
-        progress.observer_fetched(at(0), key(2), Offset(0), Offset(1));
-        progress.observer_fetched(at(1), key(3), Offset(0), Offset(1));
+        let mut progress = ReplicaProgress::default();
+        progress.on_observer_fetch(at(0), key(2), Offset(0), Offset(1));
+        progress.on_observer_fetch(at(1), key(3), Offset(0), Offset(1));
         let left = progress.describe_observers(at(300_000));
         assert_eq!(left.len(), 1);
         assert_eq!(left[0].key, key(3));
@@ -366,12 +382,12 @@ mod tests {
 
     #[test]
     fn observers_are_limited_and_silent_ones_removed() {
-        let mut progress = Progress::default();
+        let mut progress = ReplicaProgress::default();
         for id in 0..20_000 {
-            progress.observer_fetched(at(0), key(id), Offset(0), Offset(1));
+            progress.on_observer_fetch(at(0), key(id), Offset(0), Offset(1));
         }
         assert_eq!(progress.observers.len(), OBSERVERS_MAX);
-        progress.observer_fetched(at(300_000), key(20_001), Offset(0), Offset(1));
+        progress.on_observer_fetch(at(300_000), key(20_001), Offset(0), Offset(1));
         assert_eq!(progress.observers.len(), 1);
     }
 }

@@ -1,10 +1,12 @@
 //! How a leader ends its leadership.
 //!
-//! A fetch can commit the leader's removal, so a resignation can come in the middle of a rule. The
-//! leader rejects its waiting requests at once, and from then on accepts no fetch and commits
-//! nothing. The role changes when the rule has returned.
+//! A fetch can commit the leader's removal, so a resignation can come in the middle of a handler.
+//! The leader rejects its waiting requests at once, and from then on accepts no fetch and commits
+//! nothing. The role changes when the handler has returned.
 
-use super::AsLeader;
+use std::cmp::Reverse;
+
+use super::LeaderContext;
 use super::state::{Leader, Resignation};
 use crate::raft::log::Log;
 use crate::raft::messages::{FetchRequest, FetchResponse, LeaderHint, RaftError, Response};
@@ -12,25 +14,25 @@ use crate::raft::step::Step;
 use crate::types::{Instant, ReplicaKey};
 
 impl Leader {
-    /// Rejects all waiting requests. `hint` names the leader on a listener.
-    pub(in crate::raft) fn reject_waiting(
+    /// Rejects the waiting fetches and voter changes. `hint` names the leader on a given listener.
+    pub(in crate::raft) fn reject_waiting_requests(
         &mut self,
         hint: impl Fn(&str) -> LeaderHint,
         log: &Log,
         step: &mut Step,
     ) {
-        for waiter in self.waiters.take_all() {
+        for fetch in self.waiting_fetches.take_all() {
             let response =
-                FetchResponse::empty(RaftError::NOT_LEADER, hint(&waiter.listener), log.start());
-            step.reply(waiter.ticket, Response::Fetch(response));
+                FetchResponse::empty(RaftError::NOT_LEADER, hint(&fetch.listener), log.start());
+            step.reply(fetch.ticket, Response::Fetch(response));
         }
-        std::mem::take(&mut self.change).abandon(hint, step);
+        std::mem::take(&mut self.voter_changes).reject_all(hint, step);
     }
 }
 
-impl AsLeader<'_> {
-    /// Returns the parts to the node, with the role change that is due.
-    pub(in crate::raft) fn finish(self) -> Option<Resignation> {
+impl LeaderContext<'_> {
+    /// Ends the handler's access to the node. Returns the resignation that the handler has decided.
+    pub(in crate::raft) fn take_resignation(self) -> Option<Resignation> {
         self.state.resignation.take()
     }
 
@@ -38,22 +40,24 @@ impl AsLeader<'_> {
         self.state.resignation.is_some()
     }
 
-    /// The first resignation counts.
+    /// Stops acting as the leader. If a handler resigns twice, the first resignation counts.
     pub(in crate::raft) fn resign_with(&mut self, resignation: Resignation, step: &mut Step) {
         self.state.resignation.get_or_insert(resignation);
+
         let hint = |listener: &str| {
             self.voters
                 .hint_as_leader(self.config, self.epoch, listener)
         };
-        self.state.reject_waiting(hint, self.log, step);
+        self.state.reject_waiting_requests(hint, self.log, step);
     }
 
-    /// Resigns in favour of the most caught up voters.
+    /// Resigns, and names the other voters as successors, the most caught up one first (KIP-595).
     pub(in crate::raft) fn resign(&mut self, step: &mut Step, why: &'static str) {
-        let others = self.voters.others(self.config.node.id);
-        let mut preferred: Vec<ReplicaKey> = others.map(|node| node.key).collect();
-        preferred.sort_by_key(|key| std::cmp::Reverse(self.state.progress.voter_end(*key)));
-        self.resign_with(Resignation::Plain { preferred, why }, step);
+        let other_voters = self.voters.others(self.config.node.id);
+        let mut preferred: Vec<ReplicaKey> = other_voters.map(|voter| voter.key).collect();
+        preferred.sort_by_key(|voter| Reverse(self.state.progress.voter_end(*voter)));
+
+        self.resign_with(Resignation::Standard { preferred, why }, step);
     }
 
     /// Resigns without a successor, so that all voters wait before the next election. The next
@@ -62,36 +66,49 @@ impl AsLeader<'_> {
         // An empty list would start all elections at once.
         let preferred = vec![self.config.node];
         let why = "the state machine cannot continue";
-        self.resign_with(Resignation::Plain { preferred, why }, step);
+        self.resign_with(Resignation::Standard { preferred, why }, step);
     }
 
-    /// The sender of a valid fetch from the end of the log, if it should take over from a leader
-    /// that avoids leading (`avoid.rs`).
+    /// The sender of a valid fetch from the log end, if this leader avoids leading and should hand
+    /// over to it (`extensions/avoidance.rs`).
     pub(super) fn willing_successor(
         &self,
         fetch: &FetchRequest,
         now: Instant,
     ) -> Option<ReplicaKey> {
-        if !self.avoidance.wants_handover(now) || fetch.declines_leadership || self.has_resigned() {
+        let wants_handover = self.extensions.wants_handover(now) && !self.has_resigned();
+        if !wants_handover || fetch.declines_leadership {
             return None;
         }
         let voter = self.voters.find(fetch.replica)?.key;
-        // Only this leader can report a loss that a replica has proven to it.
-        let is_needed = self.state.proven_loss().is_some() || self.state.change.is_pending(now);
-        let has_all = self.state.progress.voter_end(voter) == Some(self.log.end())
-            && self.committed_in_epoch() == Some(self.log.end());
-        // A voter that accepts no connections could win, but no other one could follow it.
+
+        // Only this leader can report a loss that a replica has proven to it, or complete its
+        // change of the voters.
+        let has_unfinished_work =
+            self.state.proven_loss().is_some() || self.state.voter_changes.is_pending(now);
+
+        // With the whole log committed, the handover drops no proposal, and the voter can win.
+        let log_end = Some(self.log.end());
+        let has_whole_log = self.state.progress.voter_end(voter) == log_end
+            && self.high_watermark_in_epoch() == log_end;
+
+        // A voter that accepts no connections could win, but no other voter could follow it.
         let is_reachable = self.calls.silent_since(voter.id).is_none();
-        (!is_needed && has_all && is_reachable).then_some(voter)
+
+        (!has_unfinished_work && has_whole_log && is_reachable).then_some(voter)
     }
 
-    /// Whether no voter should take over from this leader (`prefer.rs`).
+    /// Whether a voter that prefers to lead must leave this leader in place
+    /// (`extensions/preference.rs`).
     pub(super) fn wants_to_stay(&self) -> bool {
-        self.preference.is_on || self.state.proven_loss().is_some() || self.owes_gap()
+        self.extensions.prefers_leading()
+            || self.state.proven_loss().is_some()
+            || self.owes_epoch_bump()
     }
 
-    /// Whether this node leads without proof, and has committed no record of its gap yet.
-    pub(in crate::raft) fn owes_gap(&self) -> bool {
-        self.state.is_unproven() && !self.recovery.has_new_commit(self.log, self.epoch)
+    /// Whether this node leads without proof of a complete log, and has not yet committed a record
+    /// of the epoch bump that such a leader must write (`extensions/recovery/`).
+    pub(in crate::raft) fn owes_epoch_bump(&self) -> bool {
+        self.state.is_unproven() && !self.extensions.has_new_commit(self.log, self.epoch)
     }
 }

@@ -1,62 +1,68 @@
-//! Requests that only the leader serves: Fetch and FetchSnapshot (KIP-595, KIP-630).
+//! The leader's handlers of Fetch (KIP-595) and FetchSnapshot (KIP-630).
 
 use std::cmp::Ordering;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::AsLeader;
+use super::LeaderContext;
 use super::state::Resignation;
-use super::waiters::Waiter;
+use super::waiters::PendingFetch;
 use crate::raft::config::RaftConfig;
-use crate::raft::log::Comparison;
+use crate::raft::extensions::Extensions;
+use crate::raft::log::LogComparison;
 use crate::raft::messages::{
     FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, LeaderNote,
     RaftError, Response,
 };
 use crate::raft::output::Output;
-use crate::raft::recovery::state::Recovery;
 use crate::raft::step::Step;
 use crate::types::{Epoch, ErrorCode, Instant, NodeId, Offset, OffsetAndEpoch, Ticket};
 
-/// Limit of the records or snapshot bytes in a response: the size of the largest batch (KIP-595).
+/// A response has at most this many bytes of records or of a snapshot. It is the size of Kafka's
+/// largest metadata batch.
 const RESPONSE_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// Limit of the time that a fetch waits for new records.
+/// A fetch waits at most this long for new records, whatever its `maxWaitMs`.
 const WAIT_MS_MAX: u64 = 10_000;
 
 /// Kafka's message for NOT_LEADER_OR_FOLLOWER.
-pub(in crate::raft) const NOT_LEADER: &str = "For requests intended only for the leader, this \
-    error indicates that the broker is not the current leader. For requests intended for any \
+pub(in crate::raft) const NOT_LEADER_MESSAGE: &str = "For requests intended only for the leader, \
+    this error indicates that the broker is not the current leader. For requests intended for any \
     replica, this error indicates that the broker is not a replica of the topic partition.";
 
-/// The content of the response to a valid fetch.
-enum Found {
+/// What the leader has to send for a valid fetch.
+enum FetchContent {
+    /// The records from the fetch offset on.
     Records,
-    /// The replica has all records.
+    /// Nothing, because the replica has all records.
     Nothing,
+    /// The last epoch that both logs may share, with its end in the leader's log.
     Diverging(OffsetAndEpoch),
+    /// The id of the snapshot that the replica has to fetch first.
     Snapshot(OffsetAndEpoch),
 }
 
 impl Response {
-    /// The size of the fetched records or snapshot bytes.
+    /// The size of the fetched records or snapshot bytes in this response.
     pub fn payload_bytes(&self) -> usize {
         match self {
-            Self::Fetch(it) => it.records.len(),
-            Self::FetchSnapshot(it) => it.slice.as_ref().map_or(0, |it| it.bytes.len()),
+            Self::Fetch(fetch) => fetch.records.len(),
+            Self::FetchSnapshot(fetch) => fetch.slice.as_ref().map_or(0, |slice| slice.bytes.len()),
             _ => 0,
         }
     }
 
-    /// Frees the records, or all but the first bytes of a snapshot. The replica fetches again.
+    /// Frees the memory of the records, or of all but the first `kept_max` bytes of a snapshot. The
+    /// replica then fetches the rest again.
     pub fn drop_payload(&mut self, kept_max: usize) {
         match self {
-            Self::Fetch(it) => it.records = Bytes::new(),
+            Self::Fetch(fetch) => fetch.records = Bytes::new(),
             Self::FetchSnapshot(FetchSnapshotResponse {
-                slice: Some(it), ..
+                slice: Some(slice), ..
             }) => {
-                it.bytes = Bytes::copy_from_slice(&it.bytes[..it.bytes.len().min(kept_max)]);
+                let kept = slice.bytes.len().min(kept_max);
+                slice.bytes = Bytes::copy_from_slice(&slice.bytes[..kept]);
             }
             _ => {}
         }
@@ -64,9 +70,10 @@ impl Response {
 }
 
 impl RaftError {
-    /// The error of a node in epoch `own` that does not lead the epoch of a request.
-    pub(in crate::raft) fn not_leading(requested: i32, own: Epoch) -> Self {
-        match requested.cmp(&own.0) {
+    /// The error for a request that expects the leader of `requested_epoch`, from a node that is
+    /// not that leader (KIP-595).
+    pub(in crate::raft) fn not_leading(requested_epoch: i32, local_epoch: Epoch) -> Self {
+        match requested_epoch.cmp(&local_epoch.0) {
             Ordering::Less => Self::Partition(ErrorCode::FencedLeaderEpoch),
             Ordering::Greater => Self::Partition(ErrorCode::UnknownLeaderEpoch),
             Ordering::Equal => Self::NOT_LEADER,
@@ -75,279 +82,325 @@ impl RaftError {
 }
 
 impl FetchRequest {
-    /// The checks of every role, in the order of KIP-595.
-    pub(in crate::raft) fn check(
+    /// The checks that a node applies to a fetch in any role, in Kafka's order.
+    pub(in crate::raft) fn validate(
         &self,
         config: &RaftConfig,
-        recovery: &Recovery,
+        extensions: &Extensions,
     ) -> Result<(), RaftError> {
         config.check_cluster(self.cluster_id.as_deref())?;
+
         let is_valid = self.max_wait_ms >= 0
             && self.fetch_offset >= 0
             && (0..=self.current_leader_epoch).contains(&self.last_fetched_epoch);
         if !is_valid {
             return Err(RaftError::Partition(ErrorCode::InvalidRequest));
         }
-        if self.is_epoch_probe() && !recovery.knows_epoch() {
+
+        // The sender would rely on an epoch that this node may have lost itself.
+        if self.is_epoch_probe() && !extensions.knows_epoch() {
             return Err(RaftError::Partition(ErrorCode::BrokerNotAvailable));
         }
         Ok(())
     }
 }
 
-impl AsLeader<'_> {
-    /// Responds now, or when there are new records.
-    pub(in crate::raft) fn fetch(
+impl LeaderContext<'_> {
+    /// Responds to a fetch now, or lets it wait for new records (KIP-595).
+    pub(in crate::raft) fn handle_fetch(
         &mut self,
         ticket: Ticket,
         listener: Arc<str>,
         request: FetchRequest,
         step: &mut Step,
     ) {
+        let now = step.now.instant;
         let cluster_id = request.cluster_id.as_deref();
         if self.config.check_cluster(cluster_id).is_ok()
             && self.check_leads(request.current_leader_epoch).is_ok()
         {
-            self.note_fetch(request.replica, step.now.instant);
+            self.track_directory_claim(request.replica, now);
         }
-        let waiter = Waiter {
+
+        let fetch = PendingFetch {
             ticket,
             listener,
             request,
         };
-        let result = self.check_fetch(&waiter.request, step);
-        if matches!(result, Ok(Found::Nothing))
-            && let Some(successor) = self.willing_successor(&waiter.request, step.now.instant)
-        {
+        let result = self.process_fetch(&fetch.request, step);
+        if !matches!(result, Ok(FetchContent::Nothing)) {
+            return self.respond_to_fetch(fetch, result, step);
+        }
+
+        // The replica has the whole log, so a leader that avoids leading can hand over to it.
+        if let Some(successor) = self.willing_successor(&fetch.request, now) {
             self.resign_with(Resignation::Handover(successor), step);
-            return self.reject_fetch(waiter, step);
+            return self.reject_fetch(fetch, step);
         }
-        let deadline = self.deadline_of(&waiter.request, step.now.instant);
-        let Some(deadline) = deadline.filter(|_| matches!(result, Ok(Found::Nothing))) else {
-            return self.respond_to_fetch(waiter, result, step);
+
+        let Some(deadline) = self.wait_deadline(&fetch.request, now) else {
+            return self.respond_to_fetch(fetch, result, step);
         };
+        // This fetch may have committed the removal of the leader from the voters.
         if self.has_resigned() {
-            // The fetch committed the removal of this node from the voters.
-            return self.reject_fetch(waiter, step);
+            return self.reject_fetch(fetch, step);
         }
-        if let Err(waiter) = self.state.waiters.add(deadline, waiter) {
-            self.respond_to_fetch(waiter, Ok(Found::Nothing), step);
+        if let Err(fetch) = self.state.waiting_fetches.add(deadline, fetch) {
+            self.respond_to_fetch(fetch, result, step);
         }
     }
 
-    /// A valid fetch acknowledges all records below its offset.
-    fn check_fetch(&mut self, request: &FetchRequest, step: &mut Step) -> Result<Found, RaftError> {
-        request.check(self.config, self.recovery)?;
+    /// Validates a fetch, and compares the replica's log with the leader's. If the replica's log is
+    /// a prefix, the fetch acknowledges all records below its offset (KIP-595).
+    fn process_fetch(
+        &mut self,
+        request: &FetchRequest,
+        step: &mut Step,
+    ) -> Result<FetchContent, RaftError> {
+        request.validate(self.config, self.extensions)?;
         self.check_leads(request.current_leader_epoch)?;
-        if (request.is_end_probe() || !self.is_unconfirmed(request.replica))
+
+        if (request.is_log_end_probe() || !self.is_unconfirmed(request.replica))
             && let Some(voter) = self.voters.find(request.replica)
         {
-            self.state.progress.watch_recovery(
-                voter.key,
-                request,
-                self.log.end(),
-                step.now.instant,
-            );
+            let progress = &mut self.state.progress;
+            progress.log_voter_recovery(voter.key, request, self.log.end(), step.now.instant);
         }
+
         let offset = Offset(request.fetch_offset);
         match self.log.compare(offset, Epoch(request.last_fetched_epoch)) {
-            Comparison::Diverging(end) => {
-                self.check_for_loss(request, end.offset);
-                Ok(Found::Diverging(end))
+            LogComparison::Diverging(end) => {
+                self.check_for_proven_loss(request, end.offset);
+                Ok(FetchContent::Diverging(end))
             }
-            Comparison::Snapshot(id) => {
-                self.check_for_loss(request, self.log.end());
-                Ok(Found::Snapshot(id))
+            LogComparison::Snapshot(id) => {
+                self.check_for_proven_loss(request, self.log.end());
+                Ok(FetchContent::Snapshot(id))
             }
-            Comparison::Prefix => {
-                self.acknowledge(request, step);
-                Ok(match offset < self.log.end() {
-                    true => Found::Records,
-                    false => Found::Nothing,
-                })
+            LogComparison::Prefix => {
+                self.record_acknowledgement(request, step);
+                if offset < self.log.end() {
+                    Ok(FetchContent::Records)
+                } else {
+                    Ok(FetchContent::Nothing)
+                }
             }
         }
     }
 
-    /// Until when a fetch without records waits. A replica that does not know the high watermark
-    /// gets it at once (KIP-1166), except for a voter during a stream of writes.
-    fn deadline_of(&self, request: &FetchRequest, now: Instant) -> Option<Instant> {
-        let wait_ms = u64::try_from(request.max_wait_ms)
-            .ok()
-            .filter(|ms| *ms > 0)?;
-        let own = now.plus_ms(wait_ms.min(WAIT_MS_MAX));
-        let known = self.committed_in_epoch();
-        if known.is_none_or(|offset| offset.0 <= request.high_watermark) {
-            return Some(own);
+    /// Until when a fetch from the log end waits for records; `None` if it gets its response now.
+    fn wait_deadline(&self, request: &FetchRequest, now: Instant) -> Option<Instant> {
+        let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0);
+        if wait_ms == 0 {
+            return None;
         }
+        let deadline = now.plus_ms(wait_ms.min(WAIT_MS_MAX));
+
+        let high_watermark = self.high_watermark_in_epoch();
+        if high_watermark.is_none_or(|offset| offset.0 <= request.high_watermark) {
+            return Some(deadline);
+        }
+
+        // A replica with an old high watermark gets the new one at once (KIP-1166). Only a voter
+        // waits during a stream of writes, because the next records will bring it.
         self.voters.find(request.replica)?;
-        Some(own.min(self.state.stream.end(self.avoidance, now)?))
+        let stream_end = self.state.write_stream.end(self.extensions, now)?;
+        Some(deadline.min(stream_end))
     }
 
-    fn acknowledge(&mut self, request: &FetchRequest, step: &mut Step) {
-        let key = request.replica;
-        // A reader without an id is no replica. A request with this node's id is invalid and must
-        // not count for this node's disk.
-        if key.id < NodeId(0) || key.id == self.config.node.id || self.is_unconfirmed(key) {
+    /// Records that the sender of a valid fetch has all records below its offset. Only a voter's
+    /// fetch can advance the high watermark, and counts as contact with the quorum.
+    fn record_acknowledgement(&mut self, request: &FetchRequest, step: &mut Step) {
+        // A reader without an id is no replica. A request with the leader's own id is invalid, and
+        // must not count for the leader's disk.
+        let replica = request.replica;
+        let is_other_replica = replica.id >= NodeId(0) && replica.id != self.config.node.id;
+        if !is_other_replica || self.is_unconfirmed(replica) {
             return;
         }
-        let (offset, leader_end) = (Offset(request.fetch_offset), self.log.end());
-        let voter = self.voters.find(key).map(|node| node.key);
+
+        let offset = Offset(request.fetch_offset);
+        let leader_end = self.log.end();
         let progress = &mut self.state.progress;
-        match voter {
+        match self.voters.find(replica).map(|voter| voter.key) {
             Some(voter) => {
-                progress.voter_fetched(step.now, voter, offset, leader_end);
-                self.state.contact.fetched(voter.id, step.now.instant);
+                progress.on_voter_fetch(step.now, voter, offset, leader_end);
+                self.state.on_voter_contact(voter.id, step.now.instant);
                 self.advance_high_watermark(step);
             }
             None => {
-                progress.observer_fetched(step.now, key, offset, leader_end);
-                self.log_wiped_voter(key);
+                progress.on_observer_fetch(step.now, replica, offset, leader_end);
+                self.warn_of_replaced_directory(replica);
             }
         }
     }
 
-    fn respond_to_fetch(&self, waiter: Waiter, result: Result<Found, RaftError>, step: &mut Step) {
+    fn respond_to_fetch(
+        &self,
+        fetch: PendingFetch,
+        result: Result<FetchContent, RaftError>,
+        step: &mut Step,
+    ) {
         let error = result.as_ref().err().copied().unwrap_or(RaftError::None);
-        let mut response = self.fetch_response(&waiter, error);
-        let Waiter {
-            ticket, request, ..
-        } = waiter;
+        let mut response = self.response_without_content(&fetch, error);
+
         match result {
-            Ok(Found::Records) => {
+            // The driver reads the records, and completes the response.
+            Ok(FetchContent::Records) => {
                 return step.external.push(Output::ServeFetch {
-                    ticket,
+                    ticket: fetch.ticket,
                     response,
-                    from: Offset(request.fetch_offset),
+                    from: Offset(fetch.request.fetch_offset),
                     until: self.log.end(),
-                    max_bytes: bytes_max(request.max_bytes),
+                    max_bytes: response_bytes_max(fetch.request.max_bytes),
                 });
             }
-            Ok(Found::Diverging(end)) => response.diverging = Some(end),
-            Ok(Found::Snapshot(id)) => response.snapshot = Some(id),
-            Ok(Found::Nothing) | Err(_) => {}
+            Ok(FetchContent::Diverging(end)) => response.diverging = Some(end),
+            Ok(FetchContent::Snapshot(id)) => response.snapshot = Some(id),
+            Ok(FetchContent::Nothing) | Err(_) => {}
         }
-        step.reply(ticket, Response::Fetch(response));
+        step.reply(fetch.ticket, Response::Fetch(response));
     }
 
-    /// The high watermark has risen.
+    /// Tells the waiting replicas that the high watermark has risen.
     pub(super) fn announce_commit(&mut self, step: &mut Step) {
-        self.state.stream.note_commit(step.now.instant);
-        let Some(end) = self.state.stream.end(self.avoidance, step.now.instant) else {
+        let now = step.now.instant;
+        self.state.write_stream.on_commit(now);
+        let Some(stream_end) = self.state.write_stream.end(self.extensions, now) else {
             return self.complete_waiting_fetches(step);
         };
+
+        // During a stream of writes, a voter learns of the commit with the next records.
         let can_wait = |request: &FetchRequest| {
             request.fetch_offset == self.log.end().0 && self.voters.find(request.replica).is_some()
         };
-        let others = self.state.waiters.shorten(end, can_wait);
-        self.complete_fetches(others, step);
+        let due = self
+            .state
+            .waiting_fetches
+            .take_or_shorten(stream_end, can_wait);
+        self.complete_fetches(due, step);
     }
 
-    /// The log end or the high watermark has changed.
+    /// Responds to all waiting fetches, because the log end or the high watermark has changed.
     pub(in crate::raft) fn complete_waiting_fetches(&mut self, step: &mut Step) {
-        let waiters = self.state.waiters.take_all();
-        self.complete_fetches(waiters, step);
+        let fetches = self.state.waiting_fetches.take_all();
+        self.complete_fetches(fetches, step);
     }
 
-    /// The log has new records. Observers get them with the commit, before which they cannot use
-    /// them: that halves their responses.
+    /// Sends new records to the waiting voters. Observers cannot use records before their commit,
+    /// so they get them with the commit, which halves the number of their responses.
     pub(super) fn complete_fetches_of_voters(&mut self, step: &mut Step) {
-        let waiters = self.state.waiters.take_of(&self.voters.ids());
-        self.complete_fetches(waiters, step);
+        let voters = self.voters.ids();
+        let fetches = self.state.waiting_fetches.take_from_replicas(&voters);
+        self.complete_fetches(fetches, step);
     }
 
-    fn complete_fetches(&mut self, waiters: Vec<Waiter>, step: &mut Step) {
-        for waiter in waiters {
-            let result = self.check_fetch(&waiter.request, step);
-            self.respond_to_fetch(waiter, result, step);
+    fn complete_fetches(&mut self, fetches: Vec<PendingFetch>, step: &mut Step) {
+        for fetch in fetches {
+            let result = self.process_fetch(&fetch.request, step);
+            self.respond_to_fetch(fetch, result, step);
         }
     }
 
+    /// Sends an empty response to each fetch that has waited for its `maxWaitMs`.
     pub(super) fn expire_waiting_fetches(&mut self, step: &mut Step) {
-        for waiter in self.state.waiters.take_due(step.now.instant) {
-            self.respond_to_fetch(waiter, Ok(Found::Nothing), step);
+        for fetch in self.state.waiting_fetches.take_due(step.now.instant) {
+            self.respond_to_fetch(fetch, Ok(FetchContent::Nothing), step);
         }
     }
 
-    /// This node no longer leads.
-    fn reject_fetch(&self, waiter: Waiter, step: &mut Step) {
-        self.respond_to_fetch(waiter, Err(RaftError::NOT_LEADER), step);
+    /// Rejects a fetch, because this node has just resigned.
+    fn reject_fetch(&self, fetch: PendingFetch, step: &mut Step) {
+        self.respond_to_fetch(fetch, Err(RaftError::NOT_LEADER), step);
     }
 
-    fn fetch_response(&self, waiter: &Waiter, error: RaftError) -> FetchResponse {
+    /// The response to a fetch, without records, diverging epoch and snapshot id.
+    fn response_without_content(&self, fetch: &PendingFetch, error: RaftError) -> FetchResponse {
         let high_watermark = match error {
-            RaftError::None => self.committed_in_epoch(),
+            RaftError::None => self.high_watermark_in_epoch(),
             RaftError::Top(_) | RaftError::Partition(_) => None,
         };
         FetchResponse {
             high_watermark: high_watermark.map_or(-1, |offset| offset.0),
-            leader: self.note_for(&waiter.request),
-            ..FetchResponse::empty(error, self.hint(&waiter.listener), self.log.start())
+            leader: self.leader_note_for(&fetch.request),
+            ..FetchResponse::empty(error, self.leader_hint(&fetch.listener), self.log.start())
         }
     }
 
-    /// Brokers get exactly Kafka's response. A fetch without an id may be that of a voter.
-    fn note_for(&self, request: &FetchRequest) -> LeaderNote {
-        let is_voter = self.voters.find(request.replica).is_some();
-        if self.has_resigned() || !(is_voter || request.replica.id == NodeId::NONE) {
+    /// The tagged field that kraftd adds for voters. Brokers get exactly Kafka's response.
+    fn leader_note_for(&self, request: &FetchRequest) -> LeaderNote {
+        // A voter fetches without its id during a recovery or a takeover.
+        let may_be_voter =
+            self.voters.find(request.replica).is_some() || request.replica.id == NodeId::NONE;
+        if self.has_resigned() || !may_be_voter {
             return LeaderNote::default();
         }
-        let last = Epoch(request.last_fetched_epoch);
+
         LeaderNote {
             wants_to_stay: self.wants_to_stay(),
-            epoch_start_time: self.log.birth(last),
+            epoch_start_time: self.log.epoch_start_time(Epoch(request.last_fetched_epoch)),
         }
     }
 
-    /// Whether this node leads `epoch`, the leader epoch of a request.
-    pub(in crate::raft) fn check_leads(&self, epoch: i32) -> Result<(), RaftError> {
-        match epoch == self.epoch.0 && !self.has_resigned() {
-            true => Ok(()),
-            false => Err(RaftError::not_leading(epoch, self.epoch)),
+    /// Rejects a request unless this node leads `requested_epoch`, and has not resigned.
+    pub(in crate::raft) fn check_leads(&self, requested_epoch: i32) -> Result<(), RaftError> {
+        if requested_epoch == self.epoch.0 && !self.has_resigned() {
+            Ok(())
+        } else {
+            Err(RaftError::not_leading(requested_epoch, self.epoch))
         }
     }
 
-    /// The driver reads the bytes and checks the position.
-    pub(in crate::raft) fn fetch_snapshot(
+    /// Serves a part of a snapshot (KIP-630). The driver reads the bytes, and responds with
+    /// POSITION_OUT_OF_RANGE if the position is not inside the file.
+    pub(in crate::raft) fn handle_fetch_snapshot(
         &mut self,
         ticket: Ticket,
         listener: &str,
         request: FetchSnapshotRequest,
         step: &mut Step,
     ) {
-        let result = self
-            .config
-            .check_cluster(request.cluster_id.as_deref())
-            .and_then(|()| self.check_leads(request.current_leader_epoch))
-            .and_then(|()| match self.log.has_snapshot(request.id) {
-                true => Ok(()),
-                false => Err(RaftError::Partition(ErrorCode::SnapshotNotFound)),
-            });
+        let result = self.validate_fetch_snapshot(&request);
         let response = FetchSnapshotResponse {
-            error: RaftError::of(result),
-            hint: self.hint(listener),
+            error: RaftError::from_result(result),
+            hint: self.leader_hint(listener),
             id: request.id,
             slice: None,
         };
         if result.is_err() {
             return step.reply(ticket, Response::FetchSnapshot(response));
         }
-        self.note_fetch(request.replica, step.now.instant);
+
+        // A voter that downloads a snapshot sends no Fetch, but still follows this leader.
+        let now = step.now.instant;
+        self.track_directory_claim(request.replica, now);
         if let Some(voter) = self.voters.find(request.replica)
             && !self.is_unconfirmed(request.replica)
         {
-            self.state.contact.fetched(voter.key.id, step.now.instant);
+            self.state.on_voter_contact(voter.key.id, now);
         }
+
         step.external.push(Output::ServeSnapshot {
             ticket,
             response,
             position: request.position,
-            max_bytes: bytes_max(request.max_bytes),
+            max_bytes: response_bytes_max(request.max_bytes),
         });
+    }
+
+    fn validate_fetch_snapshot(&self, request: &FetchSnapshotRequest) -> Result<(), RaftError> {
+        self.config.check_cluster(request.cluster_id.as_deref())?;
+        self.check_leads(request.current_leader_epoch)?;
+
+        if !self.log.has_snapshot(request.id) {
+            return Err(RaftError::Partition(ErrorCode::SnapshotNotFound));
+        }
+        Ok(())
     }
 }
 
-fn bytes_max(requested: i32) -> usize {
+/// The `maxBytes` of a request, within the leader's limit.
+fn response_bytes_max(requested: i32) -> usize {
     let requested = usize::try_from(requested).unwrap_or(0);
     requested.min(RESPONSE_BYTES_MAX)
 }

@@ -1,88 +1,95 @@
-//! The state of a leader. It ends with the leadership.
+//! The state of the leader role. It ends with the leadership.
 
-use super::claims::Identities;
-use super::contact::Contact;
-use super::progress::Progress;
-use super::stream::Stream;
-use super::waiters::Waiters;
+use super::check_quorum::CheckQuorum;
+use super::claims::DirectoryClaims;
+use super::progress::ReplicaProgress;
+use super::stream::WriteStream;
+use super::waiters::WaitingFetches;
 use crate::raft::config::RaftConfig;
-use crate::raft::election::vote::Votes;
+use crate::raft::election::vote::VoteTally;
 use crate::raft::log::Log;
-use crate::raft::recovery::loss::ProvenLoss;
+use crate::raft::loss::ProvenLoss;
 use crate::raft::voters::Voters;
-use crate::raft::voters::change::VoterChange;
+use crate::raft::voters::change::VoterChanges;
 use crate::types::{Instant, NodeId, Offset, ReplicaKey};
 
-/// One write can have this many syncs, as when it begins a segment, and a follower's only one.
-const SYNCS_PER_WRITE_MAX: u64 = 8;
+/// A write of the leader can need this many fsyncs, as when it begins a segment, while the same
+/// write of a follower needs only one. So only a disk that is this much slower counts as slow.
+const FSYNCS_PER_WRITE_MAX: u64 = 8;
 
+/// The state of the leader of the current epoch.
 #[derive(Clone, Debug)]
 pub(in crate::raft) struct Leader {
-    /// The voters that elected it.
-    pub(super) granted: Vec<NodeId>,
-    /// See [`crate::raft::Raft::leads_unproven`].
-    is_unproven: bool,
-    proven_loss: Option<ProvenLoss>,
-    /// First offset of the epoch, once its control batch is appended.
+    /// The voters that have elected this leader.
+    pub(super) granting_voters: Vec<NodeId>,
+    /// The first offset of the epoch, once its LeaderChange record is appended.
     pub(super) epoch_start: Option<Offset>,
-    /// Set once the state machine is notified, after the epoch's control batch is committed.
-    pub(super) announced: bool,
-    /// How long the last commit took that did not wait for this node's disk.
-    pub(super) others_commit_ms: u64,
-    pub(super) progress: Progress,
-    pub(super) waiters: Waiters,
-    pub(in crate::raft) stream: Stream,
-    pub(super) contact: Contact,
-    pub(super) identities: Identities,
-    pub(in crate::raft) change: VoterChange,
-    /// Set from the decision to resign until the rule returns.
+    /// Whether the first batch of the epoch is committed, so that the state machine may propose.
+    pub(super) has_committed_in_epoch: bool,
+    pub(super) progress: ReplicaProgress,
+    pub(super) waiting_fetches: WaitingFetches,
+    pub(super) check_quorum: CheckQuorum,
+    pub(in crate::raft) voter_changes: VoterChanges,
+    /// Set from the decision to resign until the handler that has made it returns.
     pub(super) resignation: Option<Resignation>,
+
+    // The remaining fields belong to kraftd's additions.
+    /// Whether a voter that has lost data, and has no proof of the complete log, voted for it.
+    is_unproven: bool,
+    /// The largest loss of committed records that a replica has proven; see `proven_loss.rs`.
+    proven_loss: Option<ProvenLoss>,
+    /// How long the last commit took that the other voters completed before the local disk.
+    pub(super) commit_without_disk_ms: u64,
+    pub(in crate::raft) write_stream: WriteStream,
+    pub(super) directory_claims: DirectoryClaims,
 }
 
-/// The only role change that a rule of the leader can cause.
+/// A leader's decision to resign. It is the only role change that the leader's handlers can cause.
 #[derive(Clone, Debug)]
 pub(in crate::raft) enum Resignation {
-    /// In favour of these voters.
-    Plain {
+    /// The leader names these successors in EndQuorumEpoch, and logs the reason `why`.
+    Standard {
         preferred: Vec<ReplicaKey>,
         why: &'static str,
     },
-    /// This node avoids leading, and this voter has caught up.
+    /// The leader avoids leading, and this voter has caught up.
     Handover(ReplicaKey),
 }
 
 impl Leader {
     pub(in crate::raft) fn new(
-        votes: Votes,
+        votes: VoteTally,
         config: &RaftConfig,
         voters: &Voters,
         now: Instant,
     ) -> Self {
-        let own = config.node;
-        let mut contact = Contact::new(config.fetch_timeout_ms);
-        let others = voters.others(own.id).map(|node| node.key.id);
-        contact.set_voters(others, voters.find(own).is_some(), now);
+        let mut check_quorum = CheckQuorum::new(config.fetch_timeout_ms);
+        let other_voters = voters.others(config.node.id).map(|voter| voter.key.id);
+        check_quorum.set_voters(other_voters, voters.find(config.node).is_some(), now);
+
         Self {
-            granted: votes.granted,
-            is_unproven: votes.is_unproven,
-            proven_loss: None,
+            granting_voters: votes.granted,
             epoch_start: None,
-            announced: false,
-            others_commit_ms: 0,
-            progress: Progress::default(),
-            waiters: Waiters::default(),
-            stream: Stream::default(),
-            contact,
-            identities: Identities::default(),
-            change: VoterChange::default(),
+            has_committed_in_epoch: false,
+            progress: ReplicaProgress::default(),
+            waiting_fetches: WaitingFetches::default(),
+            check_quorum,
+            voter_changes: VoterChanges::default(),
             resignation: None,
+            is_unproven: votes.has_unproven_vote,
+            proven_loss: None,
+            commit_without_disk_ms: 0,
+            write_stream: WriteStream::default(),
+            directory_claims: DirectoryClaims::default(),
         }
     }
 
+    /// The first offset of the epoch, once its LeaderChange record is appended.
     pub(in crate::raft) const fn epoch_start(&self) -> Option<Offset> {
         self.epoch_start
     }
 
+    /// Whether this node leads without proof that its log has all committed records.
     pub(in crate::raft) const fn is_unproven(&self) -> bool {
         self.is_unproven
     }
@@ -91,77 +98,87 @@ impl Leader {
         self.proven_loss
     }
 
-    pub(in crate::raft) const fn progress(&self) -> &Progress {
+    pub(in crate::raft) const fn progress(&self) -> &ReplicaProgress {
         &self.progress
     }
 
-    /// Whether a record of its epoch is committed.
-    pub(in crate::raft) const fn is_announced(&self) -> bool {
-        self.announced
+    /// Whether a record of this leader's epoch is committed.
+    pub(in crate::raft) const fn has_committed_in_epoch(&self) -> bool {
+        self.has_committed_in_epoch
     }
 
-    /// Keeps the proof of the largest loss. Returns whether that is `loss`.
-    pub(in crate::raft) fn note_loss(&mut self, loss: ProvenLoss) -> bool {
+    /// Records a proven loss, unless a larger one is known. Returns whether it was recorded.
+    pub(super) fn record_loss_if_largest(&mut self, loss: ProvenLoss) -> bool {
         let is_largest = self
             .proven_loss
-            .is_none_or(|it| it.committed < loss.committed);
+            .is_none_or(|known| known.committed < loss.committed);
         if is_largest {
             self.proven_loss = Some(loss);
         }
         is_largest
     }
 
-    /// The records of this replica belong to another history.
-    pub(in crate::raft) fn forget_loss_of(&mut self, replica: NodeId) {
+    /// Forgets the loss that `replica` has proven, because its records belong to another history.
+    pub(in crate::raft) fn forget_loss_proven_by(&mut self, replica: NodeId) {
         self.proven_loss.take_if(|loss| loss.replica == replica);
     }
 
-    /// A request other than a fetch proves that a voter follows this leader.
-    pub(in crate::raft) fn note_contact(&mut self, id: NodeId, now: Instant) {
-        self.contact.fetched(id, now);
+    /// A request other than a fetch has shown that `voter` follows this leader.
+    pub(in crate::raft) fn on_voter_contact(&mut self, voter: NodeId, now: Instant) {
+        self.check_quorum.on_contact(voter, now);
     }
 
-    /// The voters cannot fetch before `at`.
+    /// Lets no voter count as silent before `at`, because the voters cannot fetch earlier.
     pub(in crate::raft) fn expect_fetches_from(&mut self, at: Instant) {
-        self.contact.expect_from(at);
+        self.check_quorum.expect_fetches_from(at);
     }
 
-    pub(in crate::raft) fn voters_changed(
+    /// Adapts the replication state and the check of the quorum to a new voter set.
+    pub(in crate::raft) fn on_voters_changed(
         &mut self,
         voters: &Voters,
-        own: ReplicaKey,
+        local_key: ReplicaKey,
         now: Instant,
     ) {
-        self.progress.update_voters(voters.nodes(), own);
-        let others = voters.others(own.id).map(|node| node.key.id);
-        self.contact
-            .set_voters(others, voters.find(own).is_some(), now);
+        self.progress.update_voters(voters.nodes(), local_key);
+
+        let other_voters = voters.others(local_key.id).map(|voter| voter.key.id);
+        self.check_quorum
+            .set_voters(other_voters, voters.find(local_key).is_some(), now);
     }
 
-    /// The high watermark, once it is in this epoch. Before, others may know a higher one, and
-    /// Kafka's nodes stop if it decreases (KIP-595).
-    pub(in crate::raft) fn committed(&self, log: &Log) -> Option<Offset> {
-        log.high_watermark().filter(|_| self.announced)
+    /// The high watermark, once this leader has committed a record of its epoch. Until then, other
+    /// nodes may know a higher one, and Kafka's nodes stop if it decreases (KIP-595).
+    pub(in crate::raft) fn high_watermark_in_epoch(&self, log: &Log) -> Option<Offset> {
+        if self.has_committed_in_epoch {
+            log.high_watermark()
+        } else {
+            None
+        }
     }
 
-    /// The next timer, apart from [`Self::handover_deadline`].
+    /// When the leader's next timer expires, apart from [`Self::slow_disk_deadline`].
     pub(in crate::raft) fn deadline(&self) -> Instant {
-        self.waiters
+        self.waiting_fetches
             .deadline()
-            .min(self.contact.deadline())
-            .min(self.change.deadline())
-            .min(self.change.move_deadline())
+            .min(self.check_quorum.deadline())
+            .min(self.voter_changes.pending_deadline())
+            .min(self.voter_changes.update_deadline())
     }
 
-    /// When this leader resigns because of its disk; see `slow_disk.rs`.
-    pub(in crate::raft) fn handover_deadline(&self, log: &Log, config: &RaftConfig) -> Instant {
-        let Some(since) = log.writes().waiting_since() else {
+    /// When this leader resigns because its disk is much slower than those of the other voters.
+    pub(in crate::raft) fn slow_disk_deadline(&self, log: &Log, config: &RaftConfig) -> Instant {
+        let Some(waiting_since) = log.writes().waiting_since() else {
             return Instant::NEVER;
         };
-        if !self.announced || log.high_watermark() <= Some(log.durable_end()) {
+
+        // A successor is better only if the other voters have committed without the local disk.
+        let are_others_faster = log.high_watermark() > Some(log.durable_end());
+        if !self.has_committed_in_epoch || !are_others_faster {
             return Instant::NEVER;
         }
-        let limit_ms = SYNCS_PER_WRITE_MAX * self.others_commit_ms;
-        since.plus_ms(limit_ms.max(config.fetch_timeout_ms))
+
+        let limit_ms = FSYNCS_PER_WRITE_MAX * self.commit_without_disk_ms;
+        waiting_since.plus_ms(limit_ms.max(config.fetch_timeout_ms))
     }
 }

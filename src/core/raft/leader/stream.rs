@@ -1,36 +1,46 @@
-//! Notices a stream of writes: many commits with short gaps.
+//! The leader notices a stream of writes: many commits with short intervals. kraftd adds this to
+//! KRaft.
 //!
-//! Messages and syncs then limit the rate, so a leader saves both: a voter learns of a commit with
-//! the next records, and the next batch waits for the commit of the one before it. Single writes
-//! wait for nothing, and brokers always learn of a commit at once.
+//! Messages and fsyncs then limit the rate, so the leader saves both: a voter learns of a commit
+//! with the next records, and the next batch waits for the commit of the one before it. Single
+//! writes wait for nothing, and brokers always learn of a commit at once.
 //!
-//! A wanted handover ends a stream. The leader hands over when a voter fetches from the end of a
-//! committed log, and a voter that waits for the next records never sends such a fetch.
+//! This is safe because it only delays a voter's knowledge of a commit, by milliseconds.
 
-use crate::raft::election::avoidance::Avoidance;
+use crate::raft::extensions::Extensions;
 use crate::types::Instant;
 
-/// So many commits begin a stream.
+/// A stream of writes begins after this many commits with short intervals.
 pub(in crate::raft) const COMMITS_MIN: u32 = 8;
-/// A longer pause ends it. Each end costs a timer, so a much shorter one would save little.
-pub(in crate::raft) const GAP_MS: u64 = 10;
 
+/// A stream of writes ends after this time without a commit. Each end costs a timer, so a much
+/// shorter time would save little.
+pub(in crate::raft) const IDLE_MS: u64 = 10;
+
+/// Counts the commits that have followed each other closely.
 #[derive(Clone, Debug, Default)]
-pub(in crate::raft) struct Stream {
+pub(in crate::raft) struct WriteStream {
     commits: u32,
-    /// Unless another commit comes before.
-    end: Instant,
+    /// When the series ends, unless another commit comes first.
+    ends_at: Instant,
 }
 
-impl Stream {
-    pub(super) fn note_commit(&mut self, now: Instant) {
-        let earlier = if now < self.end { self.commits } else { 0 };
-        (self.commits, self.end) = (earlier.saturating_add(1), now.plus_ms(GAP_MS));
+impl WriteStream {
+    pub(super) fn on_commit(&mut self, now: Instant) {
+        if now >= self.ends_at {
+            self.commits = 0;
+        }
+        self.commits = self.commits.saturating_add(1);
+        self.ends_at = now.plus_ms(IDLE_MS);
     }
 
     /// When the stream ends without a further commit; `None` if there is no stream.
-    pub(in crate::raft) fn end(&self, avoidance: &Avoidance, now: Instant) -> Option<Instant> {
-        let is_running = self.commits >= COMMITS_MIN && now < self.end;
-        (is_running && !avoidance.wants_handover(now)).then_some(self.end)
+    pub(in crate::raft) fn end(&self, extensions: &Extensions, now: Instant) -> Option<Instant> {
+        let is_running = self.commits >= COMMITS_MIN && now < self.ends_at;
+
+        // A leader hands over when a voter fetches from the end of a committed log. A voter that
+        // waits for the next records never sends such a fetch, so a wanted handover ends the
+        // stream.
+        (is_running && !extensions.wants_handover(now)).then_some(self.ends_at)
     }
 }

@@ -1,7 +1,7 @@
-//! Fetches that wait for new records or a new high watermark (long polls, KIP-595).
+//! The fetches that wait for new records or a new high watermark: the long polls of KIP-595.
 //!
-//! Only fetches from the log end wait. An append completes those of voters, and a rise of the high
-//! watermark all of them, so they are ordered by deadline only.
+//! Only fetches from the log end wait. An append completes those of the voters, and a rise of the
+//! high watermark completes all, so the fetches need no other order than that of their deadlines.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,66 +9,81 @@ use std::sync::Arc;
 use crate::raft::messages::FetchRequest;
 use crate::types::{Instant, NodeId, Ticket};
 
-/// Every broker and voter has one waiting fetch. Further fetches get a response at once.
-const WAITERS_MAX: usize = 10_000;
+/// At most this many fetches wait; further ones get a response at once. Each broker and each voter
+/// has only one.
+const WAITING_FETCHES_MAX: usize = 10_000;
 
+/// A fetch that the leader has not responded to yet.
 #[derive(Clone, Debug)]
-pub(super) struct Waiter {
+pub(super) struct PendingFetch {
     pub(super) ticket: Ticket,
+    /// The listener that received the fetch. The response names the leader's endpoint on it.
     pub(super) listener: Arc<str>,
     pub(super) request: FetchRequest,
 }
 
+/// The fetches that wait at the leader's log end.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Waiters(BTreeMap<(Instant, Ticket), Waiter>);
+pub(super) struct WaitingFetches {
+    by_deadline: BTreeMap<(Instant, Ticket), PendingFetch>,
+}
 
-impl Waiters {
-    /// Returns the fetch if too many are waiting.
-    pub(super) fn add(&mut self, deadline: Instant, waiter: Waiter) -> Result<(), Waiter> {
-        if self.0.len() >= WAITERS_MAX {
-            return Err(waiter);
+impl WaitingFetches {
+    /// Lets a fetch wait until `deadline`. Returns it as the error if too many are waiting.
+    pub(super) fn add(
+        &mut self,
+        deadline: Instant,
+        fetch: PendingFetch,
+    ) -> Result<(), PendingFetch> {
+        if self.by_deadline.len() >= WAITING_FETCHES_MAX {
+            return Err(fetch);
         }
-        self.0.insert((deadline, waiter.ticket), waiter);
+        self.by_deadline.insert((deadline, fetch.ticket), fetch);
         Ok(())
     }
 
+    /// The earliest deadline of a waiting fetch.
     pub(super) fn deadline(&self) -> Instant {
-        self.0
+        self.by_deadline
             .first_key_value()
             .map_or(Instant::NEVER, |((deadline, _), _)| *deadline)
     }
 
     /// Removes the fetches whose deadline has passed, in the order of their deadlines.
-    pub(super) fn take_due(&mut self, now: Instant) -> Vec<Waiter> {
-        let later = self.0.split_off(&(now.plus_ms(1), Ticket(0)));
-        std::mem::replace(&mut self.0, later)
-            .into_values()
+    pub(super) fn take_due(&mut self, now: Instant) -> Vec<PendingFetch> {
+        let later = self.by_deadline.split_off(&(now.plus_ms(1), Ticket(0)));
+        let due = std::mem::replace(&mut self.by_deadline, later);
+        due.into_values().collect()
+    }
+
+    /// Removes the fetches of these replicas.
+    pub(super) fn take_from_replicas(&mut self, replicas: &[NodeId]) -> Vec<PendingFetch> {
+        self.by_deadline
+            .extract_if(.., |_, fetch| replicas.contains(&fetch.request.replica.id))
+            .map(|(_, fetch)| fetch)
             .collect()
     }
 
-    pub(super) fn take_of(&mut self, replicas: &[NodeId]) -> Vec<Waiter> {
-        let own = (self.0).extract_if(.., |_, it| replicas.contains(&it.request.replica.id));
-        own.map(|(_, waiter)| waiter).collect()
-    }
-
     /// Removes the fetches that cannot wait. The others wait until `end` at most.
-    pub(super) fn shorten(
+    pub(super) fn take_or_shorten(
         &mut self,
         end: Instant,
         can_wait: impl Fn(&FetchRequest) -> bool,
-    ) -> Vec<Waiter> {
-        let mut others = Vec::new();
-        for ((deadline, ticket), waiter) in std::mem::take(&mut self.0) {
-            match can_wait(&waiter.request) {
-                true => self.0.extend([((deadline.min(end), ticket), waiter)]),
-                false => others.push(waiter),
+    ) -> Vec<PendingFetch> {
+        let mut taken = Vec::new();
+        for ((deadline, ticket), fetch) in std::mem::take(&mut self.by_deadline) {
+            if can_wait(&fetch.request) {
+                self.by_deadline.insert((deadline.min(end), ticket), fetch);
+            } else {
+                taken.push(fetch);
             }
         }
-        others
+        taken
     }
 
-    pub(super) fn take_all(&mut self) -> Vec<Waiter> {
-        std::mem::take(&mut self.0).into_values().collect()
+    pub(super) fn take_all(&mut self) -> Vec<PendingFetch> {
+        let all = std::mem::take(&mut self.by_deadline);
+        all.into_values().collect()
     }
 }
 
@@ -77,8 +92,8 @@ mod tests {
     use super::*;
     use crate::types::{ReplicaKey, Uuid};
 
-    fn waiter(ticket: u64) -> Waiter {
-        Waiter {
+    fn waiter(ticket: u64) -> PendingFetch {
+        PendingFetch {
             ticket: Ticket(ticket),
             listener: "CONTROLLER".into(),
             request: FetchRequest {
@@ -100,7 +115,7 @@ mod tests {
 
     #[test]
     fn only_due_fetches_are_removed() {
-        let mut waiters = Waiters::default();
+        let mut waiters = WaitingFetches::default();
         for (deadline, ticket) in [(30, 1), (10, 2), (20, 3), (20, 4)] {
             waiters.add(Instant(deadline), waiter(ticket)).unwrap();
         }
@@ -118,21 +133,21 @@ mod tests {
 
     #[test]
     fn shortening_keeps_an_earlier_deadline() {
-        let mut waiters = Waiters::default();
+        let mut waiters = WaitingFetches::default();
         for (deadline, ticket) in [(10, 1), (500, 2)] {
             waiters.add(Instant(deadline), waiter(ticket)).unwrap();
         }
-        assert!(waiters.shorten(Instant(15), |_| true).is_empty());
+        assert!(waiters.take_or_shorten(Instant(15), |_| true).is_empty());
         assert_eq!(waiters.take_due(Instant(10)).len(), 1);
         assert_eq!(waiters.deadline(), Instant(15));
-        assert_eq!(waiters.shorten(Instant(20), |_| false).len(), 1);
+        assert_eq!(waiters.take_or_shorten(Instant(20), |_| false).len(), 1);
         assert_eq!(waiters.deadline(), Instant::NEVER);
     }
 
     #[test]
     fn fetch_above_the_limit_is_returned() {
-        let mut waiters = Waiters::default();
-        for ticket in 0..WAITERS_MAX as u64 {
+        let mut waiters = WaitingFetches::default();
+        for ticket in 0..WAITING_FETCHES_MAX as u64 {
             waiters.add(Instant(1), waiter(ticket)).unwrap();
         }
         assert!(waiters.add(Instant(1), waiter(u64::MAX)).is_err());

@@ -1,67 +1,86 @@
-//! Epochs of the log with their first offsets, as divergence checks need them (KIP-595).
+//! The first offset of each epoch in the log, from which a divergence of two logs is found
+//! (KIP-595). Kafka calls this the leader epoch cache.
 
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
-/// Epoch and first offset, both strictly ascending.
+/// The epochs that have records in the log.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Epochs(Vec<(Epoch, Offset)>);
+pub(super) struct EpochIndex {
+    /// Each epoch with its first offset. Both ascend strictly.
+    starts: Vec<(Epoch, Offset)>,
+}
 
-impl Epochs {
-    /// Entries that do not ascend are dropped.
+impl EpochIndex {
+    /// Builds the index from epochs with their first offsets. Entries that do not ascend are
+    /// dropped.
     pub(super) fn new(entries: Vec<(Epoch, Offset)>) -> Self {
-        let mut epochs = Self::default();
+        let mut index = Self::default();
         for (epoch, start) in entries {
-            epochs.begin(epoch, start);
+            index.begin(epoch, start);
         }
-        epochs
+        index
     }
 
-    /// The next record, at `start`, is the first of `epoch`. Replaces epochs without records.
+    /// Records that the next record, at offset `start`, has `epoch`. Only a new epoch adds an
+    /// entry.
     pub(super) fn begin(&mut self, epoch: Epoch, start: Offset) {
         if self.latest().is_some_and(|latest| epoch <= latest) {
             return;
         }
-        while self.0.last().is_some_and(|(_, other)| *other >= start) {
-            self.0.pop();
+
+        // An epoch that would end where it starts has no records.
+        while self.starts.last().is_some_and(|(_, other)| *other >= start) {
+            self.starts.pop();
         }
-        self.0.push((epoch, start));
+        self.starts.push((epoch, start));
     }
 
-    /// Moves the log start: drops epochs that end before it.
-    pub(super) fn begin_at(&mut self, start: Offset) {
-        let above = self.0.partition_point(|(_, first)| *first <= start);
-        if let Some(at) = above.checked_sub(1) {
-            self.0[at].1 = start;
-            self.0.drain(..at);
+    /// Moves the log start to `start`, and drops the epochs that end before it.
+    pub(super) fn move_start(&mut self, start: Offset) {
+        if let Some(index) = self.index_at(start) {
+            self.starts.drain(..index);
+            let (_, first_offset) = &mut self.starts[0];
+            *first_offset = start;
         }
     }
 
-    /// Truncates the log to `end`, exclusive.
+    /// Drops the epochs that start at or after the new log end `end`.
     pub(super) fn truncate(&mut self, end: Offset) {
-        self.0.retain(|(_, start)| *start < end);
+        self.starts.retain(|(_, start)| *start < end);
     }
 
+    /// The epoch of the last record.
     pub(super) fn latest(&self) -> Option<Epoch> {
-        self.0.last().map(|(epoch, _)| *epoch)
+        self.starts.last().map(|(epoch, _)| *epoch)
     }
 
-    /// Epoch of the record at `offset`.
+    /// The epoch of the record at `offset`; `None` if the log starts later.
     pub(super) fn at(&self, offset: Offset) -> Option<Epoch> {
-        let above = self.0.partition_point(|(_, start)| *start <= offset);
-        above.checked_sub(1).map(|at| self.0[at].0)
+        let (epoch, _) = self.starts[self.index_at(offset)?];
+        Some(epoch)
     }
 
-    /// The largest epoch that is not above `epoch`, with its end (exclusive), in a log that ends at
-    /// `log_end`. An epoch before the first one ends where the first one starts. `None` if `epoch`
-    /// is newer than all, or the log is empty.
+    /// The position in `starts` of the epoch that contains `offset`.
+    fn index_at(&self, offset: Offset) -> Option<usize> {
+        let started = self.starts.partition_point(|(_, start)| *start <= offset);
+        started.checked_sub(1)
+    }
+
+    /// The largest epoch that is not above `epoch`, with its end offset, in a log that ends at
+    /// `log_end`. `None` if `epoch` is newer than all epochs of the log, or if the log is empty.
     pub(super) fn end_of(&self, epoch: Epoch, log_end: Offset) -> Option<OffsetAndEpoch> {
         if self.latest()? < epoch {
             return None;
         }
-        let above = self.0.partition_point(|(other, _)| *other <= epoch);
-        let offset = self.0.get(above).map_or(log_end, |(_, start)| *start);
-        let epoch = above.checked_sub(1).map_or(epoch, |at| self.0[at].0);
-        Some(OffsetAndEpoch { offset, epoch })
+
+        // An epoch ends where the next one starts. That also holds for an epoch before the first
+        // one.
+        let count = self.starts.partition_point(|(other, _)| *other <= epoch);
+        let (up_to_epoch, later) = self.starts.split_at(count);
+        Some(OffsetAndEpoch {
+            offset: later.first().map_or(log_end, |(_, start)| *start),
+            epoch: up_to_epoch.last().map_or(epoch, |(found, _)| *found),
+        })
     }
 }
 
@@ -69,8 +88,8 @@ impl Epochs {
 mod tests {
     use super::*;
 
-    fn epochs(entries: &[(i32, i64)]) -> Epochs {
-        Epochs::new(
+    fn epochs(entries: &[(i32, i64)]) -> EpochIndex {
+        EpochIndex::new(
             entries
                 .iter()
                 .map(|(e, o)| (Epoch(*e), Offset(*o)))
@@ -114,8 +133,8 @@ mod tests {
             (30, &[(6, 30)]),
         ] {
             let mut log = epochs(&[(2, 10), (5, 20), (6, 25)]);
-            log.begin_at(Offset(start));
-            assert_eq!(log.0, epochs(left).0, "{start}");
+            log.move_start(Offset(start));
+            assert_eq!(log.starts, epochs(left).starts, "{start}");
         }
     }
 
@@ -125,6 +144,6 @@ mod tests {
         log.begin(Epoch(2), Offset(7));
         log.begin(Epoch(3), Offset(7));
         log.begin(Epoch(3), Offset(9));
-        assert_eq!(log.0, epochs(&[(1, 0), (3, 7)]).0);
+        assert_eq!(log.starts, epochs(&[(1, 0), (3, 7)]).starts);
     }
 }

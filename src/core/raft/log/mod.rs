@@ -7,21 +7,24 @@ pub(super) mod writes;
 
 use std::collections::BTreeMap;
 
-use self::epochs::Epochs;
-use self::writes::Writes;
+use self::epochs::EpochIndex;
+use self::writes::OpenWrites;
+use super::messages::LogPosition;
 use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 
-/// How the log of a replica that fetches compares to this log.
+/// How the log of a fetching replica compares to the leader's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Comparison {
-    /// The replica's log is a prefix of this one.
+pub(super) enum LogComparison {
+    /// The replica's log is a prefix of the leader's log.
     Prefix,
-    /// The replica has to truncate its log to the end of this epoch.
+    /// The logs diverge after this epoch, which ends at this offset in the leader's log. The
+    /// replica has to truncate.
     Diverging(OffsetAndEpoch),
-    /// The log no longer has the records that follow: the replica has to fetch this snapshot.
+    /// The leader has deleted the records that the replica needs, so it has to fetch this snapshot.
     Snapshot(OffsetAndEpoch),
 }
 
+/// The offsets, epochs and snapshots of the local metadata log. The driver has the records.
 #[derive(Clone, Debug)]
 pub(super) struct Log {
     /// Offset of the first record.
@@ -30,37 +33,45 @@ pub(super) struct Log {
     durable_end: Offset,
     /// End of the appended records, exclusive.
     end: Offset,
-    epochs: Epochs,
-    /// The time of the first record of each epoch, if this process has seen it in the log. Two
-    /// histories can have equal epochs, offsets and leaders, but not these times.
-    births: BTreeMap<Epoch, Timestamp>,
-    /// Complete snapshots, ascending, without the bootstrap snapshot.
+    epochs: EpochIndex,
+    /// The timestamp of each epoch's LeaderChange record, if this process has seen it in the log.
+    /// Conflicting logs can have equal epochs, offsets and leaders, but not equal times.
+    epoch_start_times: BTreeMap<Epoch, Timestamp>,
+    /// The ids of the complete snapshots, ascending, without the bootstrap snapshot.
     snapshots: Vec<OffsetAndEpoch>,
-    /// Records below it are committed. Unknown after a start, until a leader reports it.
+    /// All records below this offset are committed. It is unknown after a start, until a leader
+    /// reports or advances it.
     high_watermark: Option<Offset>,
-    /// The high watermark on disk at the start.
+    /// The high watermark that an earlier process has stored on disk.
     stored_high_watermark: Option<Offset>,
-    /// See [`super::LocalStatus::stamp`].
-    stamp: i64,
-    writes: Writes,
+    /// A number that is random for each process, and changes whenever records are deleted. With the
+    /// same number and the same end, the log still has the same records.
+    incarnation: i64,
+    writes: OpenWrites,
 }
 
 impl Log {
-    fn new(start: Offset, end: Offset, epochs: Epochs, mut snapshots: Vec<OffsetAndEpoch>) -> Self {
+    fn new(
+        start: Offset,
+        end: Offset,
+        epochs: EpochIndex,
+        mut snapshots: Vec<OffsetAndEpoch>,
+    ) -> Self {
         snapshots.retain(|id| *id != OffsetAndEpoch::BOOTSTRAP && id.offset >= start);
         snapshots.sort_unstable();
         snapshots.dedup();
+
         Self {
             start,
             durable_end: end,
             end,
             epochs,
-            births: BTreeMap::new(),
+            epoch_start_times: BTreeMap::new(),
             snapshots,
             high_watermark: None,
             stored_high_watermark: None,
-            stamp: 0,
-            writes: Writes::default(),
+            incarnation: 0,
+            writes: OpenWrites::default(),
         }
     }
 
@@ -80,40 +91,44 @@ impl Log {
         self.high_watermark
     }
 
-    pub(super) const fn stamp(&self) -> i64 {
-        self.stamp
+    pub(super) const fn incarnation(&self) -> i64 {
+        self.incarnation
     }
 
-    pub(super) const fn writes(&self) -> &Writes {
+    pub(super) const fn writes(&self) -> &OpenWrites {
         &self.writes
     }
 
+    /// Whether every append and deletion has reached the disk.
     pub(super) fn is_durable(&self) -> bool {
         self.writes.is_log_durable() && self.durable_end == self.end
     }
 
-    /// The highest commit offset that this process or an earlier one has known.
-    pub(super) fn known_commit(&self) -> Option<Offset> {
+    /// The highest high watermark that this process or an earlier one has known.
+    pub(super) fn highest_known_commit(&self) -> Option<Offset> {
         self.high_watermark
             .max(self.stored_high_watermark)
             .max(self.snapshot_end())
     }
 
-    /// All records below it are known to be committed and must not be truncated.
-    pub(super) fn committed_floor(&self) -> Offset {
-        self.known_commit().unwrap_or(Offset::ZERO).max(self.start)
+    /// The lowest offset to which the log may be truncated, because all records below it are known
+    /// to be committed.
+    pub(super) fn truncation_floor(&self) -> Offset {
+        self.highest_known_commit()
+            .unwrap_or(Offset::ZERO)
+            .max(self.start)
     }
 
-    /// Epoch of the record at `offset`; of the newest snapshot if the log starts later.
+    /// The epoch of the record at `offset`, or that of the newest snapshot if the log starts later.
     pub(super) fn epoch_of(&self, offset: Offset) -> Epoch {
         self.epochs
             .at(offset)
             .unwrap_or_else(|| self.snapshot_epoch())
     }
 
-    /// The time of the first record of `epoch`.
-    pub(super) fn birth(&self, epoch: Epoch) -> Option<Timestamp> {
-        self.births.get(&epoch).copied()
+    /// The timestamp of the LeaderChange record of `epoch`, if this process has seen that record.
+    pub(super) fn epoch_start_time(&self, epoch: Epoch) -> Option<Timestamp> {
+        self.epoch_start_times.get(&epoch).copied()
     }
 
     /// Epoch of the last record, or of the newest snapshot if the log is empty.
@@ -124,12 +139,12 @@ impl Log {
     }
 
     /// The log end as votes compare it: first by epoch, then by offset.
-    pub(super) fn position(&self) -> (Epoch, Offset) {
+    pub(super) fn position(&self) -> LogPosition {
         (self.last_epoch(), self.end)
     }
 
-    /// Log end and last epoch.
-    pub(super) fn tip(&self) -> OffsetAndEpoch {
+    /// The log end with the epoch of the last record, as a fetch reports them.
+    pub(super) fn end_and_epoch(&self) -> OffsetAndEpoch {
         OffsetAndEpoch {
             offset: self.end,
             epoch: self.last_epoch(),
@@ -140,7 +155,7 @@ impl Log {
         self.snapshots.last().copied()
     }
 
-    /// Epoch of the newest snapshot; 0 without one.
+    /// The epoch of the newest snapshot, or 0 if there is no snapshot.
     fn snapshot_epoch(&self) -> Epoch {
         self.newest_snapshot()
             .map(|id| id.epoch)
@@ -173,19 +188,21 @@ impl Log {
     /// Moves the log start to the end of the snapshot `id` and removes older snapshots. Returns
     /// false, without a change, if there is no such snapshot or nothing to delete.
     fn move_start(&mut self, id: OffsetAndEpoch) -> bool {
-        let deletes = id.offset > self.start || self.snapshots.first().is_some_and(|it| *it < id);
-        if !self.has_snapshot(id) || !deletes {
+        let has_older_snapshot = self.snapshots.first().is_some_and(|oldest| *oldest < id);
+        let deletes_anything = id.offset > self.start || has_older_snapshot;
+        if !self.has_snapshot(id) || !deletes_anything {
             return false;
         }
+
         self.start = id.offset;
         self.snapshots.retain(|other| *other >= id);
-        self.epochs.begin_at(id.offset);
-        self.births.retain(|epoch, _| *epoch >= id.epoch);
+        self.epochs.move_start(id.offset);
+        self.epoch_start_times.retain(|epoch, _| *epoch >= id.epoch);
         true
     }
 
-    /// Whether the log ends before the end of the snapshot `id`. Epochs are compared first, as in
-    /// Kafka.
+    /// Whether the log ends before the end of the snapshot `id`. EpochIndex are compared first, as
+    /// in Kafka.
     pub(super) fn ends_before(&self, id: OffsetAndEpoch) -> bool {
         let (epoch, end) = self.position();
         id.epoch > epoch || (id.epoch == epoch && id.offset > end)
@@ -194,10 +211,11 @@ impl Log {
     /// Whether the snapshot `id` is newer than all others, and the log either ends before it or has
     /// the same last record.
     fn is_consistent_with(&self, id: OffsetAndEpoch) -> bool {
-        let has_last = id.offset <= self.end && self.epochs.at(id.offset.prev()) == Some(id.epoch);
+        let has_last_record =
+            id.offset <= self.end && self.epochs.at(id.offset.prev()) == Some(id.epoch);
         self.is_newer_than_snapshots(id)
             && id.offset > self.start
-            && (has_last || self.ends_before(id))
+            && (has_last_record || self.ends_before(id))
     }
 
     /// Replaces the log with an empty one that starts at the end of the durable snapshot `id`.
@@ -205,56 +223,63 @@ impl Log {
         self.start = id.offset;
         self.end = id.offset;
         self.durable_end = id.offset;
-        self.epochs = Epochs::new(vec![(id.epoch, id.offset)]);
+        self.epochs = EpochIndex::new(vec![(id.epoch, id.offset)]);
         self.snapshots = vec![id];
-        self.births.clear();
+        self.epoch_start_times.clear();
     }
 
-    /// Where to truncate this log when the leader reports `theirs` as the end of the last common
-    /// epoch: at the earlier end of this epoch. If this log has only older epochs, the next fetch
-    /// compares them. Returns the log end if there is nothing to truncate.
-    pub(super) fn truncation_point(&self, theirs: OffsetAndEpoch) -> Offset {
-        match self.epochs.end_of(theirs.epoch, self.end) {
-            Some(own) if own.epoch == theirs.epoch => own.offset.min(theirs.offset),
-            Some(own) => own.offset,
+    /// The offset to which a follower truncates its log, if the leader reports the diverging epoch
+    /// and end offset `leader_end` (KIP-595). It is the log end if there is nothing to truncate.
+    pub(super) fn truncation_point(&self, leader_end: OffsetAndEpoch) -> Offset {
+        match self.epochs.end_of(leader_end.epoch, self.end) {
+            // Both logs have that epoch, so they are equal up to the earlier of its two ends.
+            Some(local) if local.epoch == leader_end.epoch => local.offset.min(leader_end.offset),
+            // This log lacks that epoch. The next fetch compares the older epoch that remains.
+            Some(local) => local.offset,
             None => self.end,
         }
     }
 
-    /// Compares this log to that of a replica that ends at `offset` with a record of `epoch`.
-    pub(super) fn compare(&self, offset: Offset, epoch: Epoch) -> Comparison {
+    /// Compares this log with that of a replica, which ends at `offset` with a record of `epoch`
+    /// (KIP-595, KIP-630).
+    pub(super) fn compare(&self, offset: Offset, epoch: Epoch) -> LogComparison {
         // An empty replica gets a snapshot even if the log still starts at 0: one file instead of
         // the whole history.
         if offset == Offset::ZERO
             && let Some(newest) = self.newest_snapshot()
         {
-            return Comparison::Snapshot(newest);
+            return LogComparison::Snapshot(newest);
         }
         if offset == Offset::ZERO && self.start == Offset::ZERO {
-            return Comparison::Prefix;
+            return LogComparison::Prefix;
         }
-        // A log that starts at 0 has all records: its oldest snapshot is the bootstrap snapshot.
+
+        // If retention has deleted the replica's last record, the logs cannot be compared, and the
+        // replica needs a snapshot. A log that starts at 0 still has all records.
         if self.start > Offset::ZERO
             && let (Some(oldest), Some(newest)) = (self.snapshots.first(), self.newest_snapshot())
         {
             let is_deleted = offset < self.start || epoch < oldest.epoch;
             if is_deleted || (offset == self.start && epoch != oldest.epoch) {
-                return Comparison::Snapshot(newest);
+                return LogComparison::Snapshot(newest);
             }
         }
+
+        // One leader writes each epoch, so two logs with a record of the same epoch at the same
+        // offset are equal up to there.
         let end = self.end_of(epoch);
         if end.epoch == epoch && offset <= end.offset {
-            Comparison::Prefix
+            LogComparison::Prefix
         } else {
-            Comparison::Diverging(end)
+            LogComparison::Diverging(end)
         }
     }
 
-    /// The largest epoch that is not above `epoch`, with its end. An epoch before the log start
-    /// ends in the oldest snapshot.
+    /// The largest epoch of this log that is not above `epoch`, with its end offset. An epoch
+    /// before the log start ends in the oldest snapshot.
     fn end_of(&self, epoch: Epoch) -> OffsetAndEpoch {
         let end = self.epochs.end_of(epoch, self.end);
-        let end = end.unwrap_or_else(|| self.tip());
+        let end = end.unwrap_or_else(|| self.end_and_epoch());
         match self.snapshots.first() {
             Some(oldest) if oldest.offset == end.offset && end.epoch == epoch => *oldest,
             _ => end,
@@ -277,7 +302,7 @@ mod tests {
         Log::new(
             Offset(start),
             Offset(end),
-            Epochs::new(
+            EpochIndex::new(
                 epochs
                     .iter()
                     .map(|(e, o)| (Epoch(*e), Offset(*o)))
@@ -290,7 +315,7 @@ mod tests {
     /// KIP-595, KIP-630.
     #[test]
     fn replica_log_is_prefix_or_diverges_or_needs_snapshot() {
-        use Comparison::{Diverging, Prefix, Snapshot};
+        use LogComparison::{Diverging, Prefix, Snapshot};
         let whole = log(0, 30, &[(1, 0), (3, 20)], &[]);
         assert_eq!(whole.compare(Offset(0), Epoch(0)), Prefix);
         assert_eq!(whole.compare(Offset(20), Epoch(1)), Prefix);
@@ -317,7 +342,7 @@ mod tests {
     /// The snapshot would be a download of the whole metadata.
     #[test]
     fn replica_gets_records_that_log_still_has_instead_of_snapshot() {
-        use Comparison::{Diverging, Prefix, Snapshot};
+        use LogComparison::{Diverging, Prefix, Snapshot};
         let whole = log(0, 30, &[(1, 0), (3, 20)], &[(25, 3)]);
         assert_eq!(whole.compare(Offset(18), Epoch(1)), Prefix);
         assert_eq!(whole.compare(Offset(20), Epoch(1)), Prefix);
@@ -343,14 +368,14 @@ mod tests {
         assert!(!log.has_snapshot(id(25, 3)));
         assert_eq!(
             log.compare(Offset(29), Epoch(3)),
-            Comparison::Snapshot(id(30, 3))
+            LogComparison::Snapshot(id(30, 3))
         );
-        assert_eq!(log.compare(Offset(30), Epoch(3)), Comparison::Prefix);
+        assert_eq!(log.compare(Offset(30), Epoch(3)), LogComparison::Prefix);
         assert_eq!(log.position(), (Epoch(3), Offset(40)));
         assert!(!log.move_start(id(25, 3)), "it never moves back");
     }
 
-    /// Epochs are compared first, as in Kafka.
+    /// EpochIndex are compared first, as in Kafka.
     #[test]
     fn snapshot_accepted_after_log_end_or_at_same_record() {
         let log = log(10, 40, &[(1, 10), (3, 20)], &[(10, 1)]);
@@ -376,7 +401,10 @@ mod tests {
         restarted.restart(id(60, 4));
         assert_eq!(restarted.position(), (Epoch(4), Offset(60)));
         assert!(!restarted.has_snapshot(id(10, 1)) && restarted.has_snapshot(id(60, 4)));
-        assert_eq!(restarted.compare(Offset(60), Epoch(4)), Comparison::Prefix);
+        assert_eq!(
+            restarted.compare(Offset(60), Epoch(4)),
+            LogComparison::Prefix
+        );
     }
 
     #[test]
@@ -393,13 +421,13 @@ mod tests {
     fn empty_log_has_the_epoch_of_its_snapshot() {
         let log = log(40, 40, &[], &[(40, 6)]);
         assert_eq!(log.position(), (Epoch(6), Offset(40)));
-        assert_eq!(log.compare(Offset(40), Epoch(6)), Comparison::Prefix);
+        assert_eq!(log.compare(Offset(40), Epoch(6)), LogComparison::Prefix);
     }
 
     #[test]
     fn bootstrap_snapshot_is_not_offered() {
         let log = log(0, 5, &[(1, 0)], &[(0, 0)]);
-        assert_eq!(log.compare(Offset(0), Epoch(0)), Comparison::Prefix);
+        assert_eq!(log.compare(Offset(0), Epoch(0)), LogComparison::Prefix);
         assert!(!log.has_snapshot(OffsetAndEpoch::BOOTSTRAP));
     }
 }

@@ -8,9 +8,11 @@ use crate::raft::voters::Voters;
 use crate::types::OffsetAndEpoch;
 
 impl Log {
-    /// See [`crate::raft::Input::SnapshotWritten`].
-    pub(in crate::raft) fn snapshot_written(&mut self, id: OffsetAndEpoch) {
-        if Some(id.offset) > self.high_watermark || !self.add_snapshot(id) {
+    /// Adds a snapshot that the local state machine has written. A snapshot may contain only
+    /// committed records.
+    pub(in crate::raft) fn on_snapshot_written(&mut self, id: OffsetAndEpoch) {
+        let is_committed = Some(id.offset) <= self.high_watermark;
+        if !is_committed || !self.add_snapshot(id) {
             tracing::error!(
                 %id,
                 "Ignored a snapshot that is not committed or not new (bug)"
@@ -18,34 +20,39 @@ impl Log {
         }
     }
 
-    /// See [`crate::raft::Input::Clean`].
+    /// Moves the log start to the end of the snapshot `id`, and deletes the older records and
+    /// snapshots. The log start never passes a record that no snapshot contains.
     pub(in crate::raft) fn delete_before(
         &mut self,
         id: OffsetAndEpoch,
         voters: &mut Voters,
         step: &mut Step,
     ) {
-        // A follower may know of committed records that are not durable here yet. The log cannot
-        // start after its durable end.
+        // A follower may know of committed records that are not durable on its own disk yet. The
+        // log cannot start after its durable end.
         let is_durable = id.offset <= self.durable_end;
-        if !is_durable || self.writes.has_cuts() || !self.move_start(id) {
+        if !is_durable || self.writes.has_open_deletion() || !self.move_start(id) {
             tracing::debug!(?id, "Log start offset not advanced");
             return;
         }
+
         voters.compact(id.offset);
-        self.cut(Write::MoveStart { to: id }, step);
+        self.emit_deletion(Write::MoveStart { to: id }, step);
     }
 
-    /// Whether to load a snapshot of the leader: it contains something new and is consistent with
-    /// the log.
+    /// Whether this node may load a snapshot of the leader: it contains something new, and is
+    /// consistent with the local log.
     pub(in crate::raft) fn accepts_snapshot(&self, id: OffsetAndEpoch) -> bool {
         let is_known = self.high_watermark >= Some(id.offset);
-        // Only a log without committed records after the snapshot can be replaced.
-        let loses_records = self.ends_before(id) && id.offset < self.committed_floor();
+
+        // A snapshot with a later epoch replaces the log, even if it ends at a lower offset. That
+        // must not delete committed records.
+        let loses_records = self.ends_before(id) && id.offset < self.truncation_floor();
         !is_known && !loses_records && self.is_consistent_with(id)
     }
 
-    /// Continues from a snapshot that this log accepts.
+    /// Continues from a snapshot of the leader that this log accepts. If the log ends before the
+    /// snapshot, it is emptied, and restarts at the snapshot's end.
     pub(in crate::raft) fn load_snapshot(
         &mut self,
         loaded: LoadedSnapshot,
@@ -53,15 +60,18 @@ impl Log {
         step: &mut Step,
     ) {
         let LoadedSnapshot { id, control } = loaded;
+
         if self.ends_before(id) {
             self.restart(id);
-            // Only here: a log that continues after the snapshot may have newer voters.
             voters.restart(id.offset, control);
             self.writes.truncate(id.offset);
-            self.cut(Write::Restart { at: id }, step);
+            self.emit_deletion(Write::Restart { at: id }, step);
         } else {
+            // The log continues after the snapshot, and may have a newer voter set than it.
             self.add_snapshot(id);
         }
+
+        // A snapshot contains only committed records.
         self.commit(id.offset, step);
     }
 }

@@ -205,7 +205,7 @@ fn only_the_first_search_for_a_majority_is_logged_at_info() {
         rig.now = rig.raft.next_wakeup().0;
         rig.drive(Input::WakeUp);
         assert_ne!(rig.raft.role_name(), before);
-        logged.push(!rig.raft.elections.is_repeated);
+        logged.push(!rig.raft.failed_elections.is_repeated);
     }
     assert_eq!(logged, [true, true, false, false, false, false]);
 }

@@ -114,7 +114,7 @@ impl Node {
     }
 
     pub(super) fn rejected(&self) -> u64 {
-        self.rig.raft.fetching.rejected
+        self.rig.raft.fetching.rejected_responses
     }
 
     /// Whether the last rejection was for lost committed records.

@@ -53,7 +53,9 @@ fn proof_stays_and_names_the_replica_that_knows_the_most() {
 fn follower_freezes_only_if_the_leader_has_it_as_a_voter() {
     for announced_in in [None, Some(Epoch(5))] {
         let mut node = follower::Node::start(30, &[(1, 0)]);
-        node.rig.raft.announced_in = announced_in;
+        if let Some(epoch) = announced_in {
+            node.rig.raft.extensions.on_begin_quorum_epoch(epoch);
+        }
         node.fetched(follower::records(30, &[]));
         let diverging = Some(OffsetAndEpoch {
             offset: Offset(10),
@@ -81,7 +83,7 @@ fn records_that_fit_are_refused_if_the_epoch_began_at_another_time() {
             granting: Vec::new(),
         };
         let log = &mut node.rig.raft.log;
-        log.note_control(Epoch(1), Timestamp(7), &first);
+        log.on_control_record(Epoch(1), Timestamp(7), &first);
         let mut answer = follower::records(40, &[(30, 40, 1)]).response();
         if let PeerResponse::Fetch { response, .. } = &mut answer {
             response.leader.epoch_start_time = birth.map(Timestamp);

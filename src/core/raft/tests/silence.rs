@@ -96,7 +96,8 @@ fn node_with_timeout(fetch_timeout_ms: u64) -> Node {
 
 /// Lets time pass until the node misses its leader. Returns that time.
 fn wait_for_search(node: &mut Node) -> u64 {
-    while !matches!(&node.rig.raft.role, Role::Follower(it) if it.watch.is_leader_silent()) {
+    while !matches!(&node.rig.raft.role, Role::Follower(it) if it.fetch_monitor.is_leader_silent())
+    {
         assert_eq!(node.role(), RoleName::Follower);
         wake(node, node.rig.raft.next_wakeup().0);
     }

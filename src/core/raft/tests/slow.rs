@@ -90,7 +90,7 @@ fn fetch_size_follows_the_link_and_ignores_small_responses() {
     let mut node = Node::start(0, &[]);
     // No UpdateRaftVoter comes between the fetches.
     if let Role::Follower(role) = &mut node.rig.raft.role {
-        role.update.is_known = true;
+        role.voter_update.is_leader_updated = true;
     }
     let steps = [
         (1_024, 1_024, 1_600),
@@ -222,7 +222,10 @@ fn round_allows_for_writes_and_grows_until_a_commit() {
         assert!(seconds.contains(&(ms / 1_000)), "{epoch}: {ms}");
     }
     let mut node = Node::start(30, &[(1, 0)]);
-    node.rig.raft.elections.slow = rig.raft.elections.slow;
+    node.rig
+        .raft
+        .extensions
+        .copy_pacing_from(&rig.raft.extensions);
     node.fetched(records(30, &[]));
     assert_eq!(round_ms(&mut node.rig, 6, 0) / 1_000, 1);
 }

@@ -12,7 +12,7 @@
 
 use super::rounds::view;
 use super::*;
-use crate::raft::recovery::survey::{Obstacle, Round};
+use crate::raft::extensions::recovery::evidence::{QueryRound, RecoveryBlocker};
 
 pub(super) const NONE: RecoveryOptions = RecoveryOptions {
     accept_lost_vote: false,
@@ -30,8 +30,8 @@ pub(super) const LOG: RecoveryOptions = RecoveryOptions {
     ..NONE
 };
 
-fn round(words: &str) -> Round {
-    let mut round = Round::default();
+fn round(words: &str) -> QueryRound {
+    let mut round = QueryRound::default();
     let all = &"123456789"[..words.split(' ').count()];
     for (id, word) in (1..).zip(words.split(' ')) {
         let (word, voters) = word.split_once(':').unwrap_or((word, all));
@@ -65,21 +65,21 @@ fn round(words: &str) -> Round {
                     silent_ms: None,
                 };
                 view.voters = voters.bytes().map(voter).collect();
-                round.answers.push(view.into());
+                round.reports.push(view.into());
             }
         }
     }
     round
 }
 
-fn outcome(round: &Round, options: RecoveryOptions) -> String {
-    let survey = match round.judge(key(1), options) {
+fn outcome(round: &QueryRound, options: RecoveryOptions) -> String {
+    let survey = match round.evaluate(key(1), options) {
         Ok(survey) => survey,
-        Err(Obstacle::Silent { option, .. }) => {
+        Err(RecoveryBlocker::Silent { option, .. }) => {
             return format!("needs {}", option.unwrap_or("a majority"));
         }
-        Err(Obstacle::Undecided(_)) => return "Undecided".into(),
-        Err(Obstacle::LostMajority(_)) => return "LostMajority".into(),
+        Err(RecoveryBlocker::Undecided(_)) => return "Undecided".into(),
+        Err(RecoveryBlocker::LostMajority(_)) => return "LostMajority".into(),
         Err(other) => return format!("{other:?}"),
     };
     let proof = ["proven", "unproven"][usize::from(survey.is_unproven)];
@@ -102,7 +102,7 @@ fn check(cases: &[(&str, &[&str])]) {
         let found = [NONE, VOTE, LOG].map(|options| outcome(&round(words), options));
         let expected = [0, 1, 2].map(|at| expected[at.min(expected.len() - 1)]);
         assert_eq!(found, expected, "{words}");
-        if let Ok(survey) = round(words).judge(key(1), LOG) {
+        if let Ok(survey) = round(words).evaluate(key(1), LOG) {
             let (epoch, end) = survey.longest;
             let logs = [(epoch, end), (epoch.next(), end), (epoch, end.prev())];
             let found = logs.map(|log| outcome(&round(words), accepting(log)));
@@ -143,9 +143,9 @@ fn silent_voter_voids_the_survey_unless_an_option_leaves_a_majority() {
 #[test]
 fn sound_majority_voids_the_survey() {
     check(&[
-        ("C20 S10 S10", &["SoundMajority"]),
-        ("L0 C8 S12 S12 S12", &["SoundMajority"]),
-        ("V10 - S12 S12 S12", &["SoundMajority"]),
+        ("C20 S10 S10", &["HealthyMajority"]),
+        ("L0 C8 S12 S12 S12", &["HealthyMajority"]),
+        ("V10 - S12 S12 S12", &["HealthyMajority"]),
         ("V10 V10 S12 S12", &["12 proven"]),
         // Node 4 has appended its own removal, so it does not stand.
         ("V12:123 S10 S10 S12:123", &["12 proven"]),
@@ -186,8 +186,8 @@ fn longest_log_is_proven_only_by_a_majority_of_intact_logs() {
 #[test]
 fn log_with_a_later_epoch_is_longer_than_one_with_more_records() {
     let mut round = round("C10 C30 C12");
-    round.answers[2].log.0 = Epoch(6);
-    let survey = round.judge(key(1), NONE).unwrap();
+    round.reports[2].log.0 = Epoch(6);
+    let survey = round.evaluate(key(1), NONE).unwrap();
     assert_eq!(survey.longest, (Epoch(6), Offset(12)));
 }
 
@@ -212,7 +212,7 @@ fn voter_of_a_reported_set_is_silent_although_it_was_not_asked() {
 #[test]
 fn voter_with_another_directory_counts_as_lost() {
     let mut round = round("L0 S12 S12");
-    round.answers[2].key.directory = Uuid::from_u128(9);
+    round.reports[2].key.directory = Uuid::from_u128(9);
     assert_eq!(outcome(&round, NONE), "LostMajority");
 }
 
@@ -228,7 +228,7 @@ fn silent_bootstrap_server_counts_like_a_silent_voter() {
 #[test]
 fn java_voter_is_sound_if_it_grants_and_silent_without_the_pre_vote() {
     check(&[
-        ("C10 J10 J10", &["SoundMajority"]),
+        ("C10 J10 J10", &["HealthyMajority"]),
         ("V10 C10 J12", &["12 proven"]),
         ("C10 C10 J12", &["12 unproven"]),
         ("C10 C10 R", &["Undecided"]),

@@ -1,16 +1,21 @@
 //! AddRaftVoter and RemoveRaftVoter on the leader (KIP-853).
 //!
-//! A new voter set is valid as soon as its record is in the leader's log. So only one change may be
-//! uncommitted: majorities of the first and of the third set need not overlap. Error codes,
+//! A new voter set takes effect as soon as its record is in the leader's log. Each change adds or
+//! removes one voter, so the majorities of two successive sets overlap. Those of the first and the
+//! third set need not overlap, so only one change may be uncommitted at a time.
+//!
+//! Error codes,
 //! messages and the order of the checks are those of Kafka. Two further checks reject a change that
 //! would end the quorum: a new voter that is no controller, and a removal without a majority.
 
-use super::change::{ChangeKind, ChangeStage, PendingChange, VoterChange};
-use super::endpoints::{are_small, endpoints_text, key_text, keys_text, moved_text, normalize};
+use super::change::{ChangeKind, ChangeStage, PendingChange, VoterChanges};
+use super::endpoints::{
+    are_within_limits, format_endpoints, format_key, format_keys, format_moved_voters, normalize,
+};
 use crate::raft::calls::{Call, CallKind};
 use crate::raft::config::RaftConfig;
-use crate::raft::leader::AsLeader;
-use crate::raft::leader::serve::NOT_LEADER;
+use crate::raft::leader::LeaderContext;
+use crate::raft::leader::serve::NOT_LEADER_MESSAGE;
 use crate::raft::messages::{
     AddVoterRequest, CallFault, ChangeVoterResponse, ControlRecord, LeaderHint, PeerRequest,
     PeerResponse, RemoveVoterRequest, Response, VoterNode,
@@ -21,19 +26,21 @@ use crate::types::ids::base64url;
 use crate::types::shell::replace_voter_commands;
 use crate::types::{ErrorCode, Instant, NodeId, ReplicaKey, Ticket};
 
-/// Code and message for the client.
+/// The error code and the message of a response to AddRaftVoter or RemoveRaftVoter.
 type ChangeError = (ErrorCode, Option<String>);
 
-fn timed_out(text: impl Into<String>) -> ChangeError {
+fn request_timed_out(text: impl Into<String>) -> ChangeError {
     (ErrorCode::RequestTimedOut, Some(text.into()))
 }
 
-fn invalid(text: impl Into<String>) -> ChangeError {
+fn invalid_request(text: impl Into<String>) -> ChangeError {
     (ErrorCode::InvalidRequest, Some(text.into()))
 }
 
 impl ChangeKind {
-    pub(in crate::raft) fn response(self, (error, message): ChangeError) -> Response {
+    /// The response to a request of this kind.
+    pub(in crate::raft) fn response(self, result: ChangeError) -> Response {
+        let (error, message) = result;
         let response = ChangeVoterResponse { error, message };
         match self {
             Self::Add => Response::AddVoter(response),
@@ -41,81 +48,105 @@ impl ChangeKind {
         }
     }
 
-    /// For Kafka's messages.
-    const fn words(self) -> (&'static str, &'static str) {
+    /// The verb for this change at the start of Kafka's messages.
+    const fn verb(self) -> &'static str {
         match self {
-            Self::Add => ("Add", "adding"),
-            Self::Remove => ("Remove", "removing"),
+            Self::Add => "Add",
+            Self::Remove => "Remove",
+        }
+    }
+
+    /// The "-ing" form of that verb, for the middle of Kafka's messages.
+    const fn gerund(self) -> &'static str {
+        match self {
+            Self::Add => "adding",
+            Self::Remove => "removing",
         }
     }
 }
 
-impl VoterChange {
-    /// This node no longer leads.
-    pub(in crate::raft) fn abandon(self, hint: impl Fn(&str) -> LeaderHint, step: &mut Step) {
-        for waiting in self.moves.into_values().filter_map(|it| it.waiting) {
+impl VoterChanges {
+    /// Rejects all requests that wait, because this node no longer leads. `hint` names the leader
+    /// on a given listener.
+    pub(in crate::raft) fn reject_all(self, hint: impl Fn(&str) -> LeaderHint, step: &mut Step) {
+        let checks = self.endpoint_checks.into_values();
+        for waiting in checks.filter_map(|check| check.waiting) {
             waiting.respond(ErrorCode::NotLeaderOrFollower, &hint, step);
         }
+
         if let Some(pending) = self.pending
             && let Some(ticket) = pending.ticket
         {
-            let error = (ErrorCode::NotLeaderOrFollower, Some(NOT_LEADER.to_owned()));
+            let error = (
+                ErrorCode::NotLeaderOrFollower,
+                Some(NOT_LEADER_MESSAGE.to_owned()),
+            );
             step.reply(ticket, pending.kind.response(error));
         }
     }
 }
 
-impl AsLeader<'_> {
-    pub(in crate::raft) fn add_voter(
+impl LeaderContext<'_> {
+    /// Begins to add a voter. Unless the request fails at once, its response follows in a later
+    /// step.
+    pub(in crate::raft) fn handle_add_voter(
         &mut self,
         ticket: Ticket,
         add: AddVoterRequest,
         step: &mut Step,
     ) {
-        self.check_change_timeout(step);
-        if let Err(error) = self.check_new_voter(ticket, add, step) {
+        self.expire_pending_change(step);
+        if let Err(error) = self.begin_addition(ticket, add, step) {
             step.reply(ticket, ChangeKind::Add.response(error));
         }
     }
 
-    /// Sends ApiVersions to the new voter; [`Self::versions_received`] continues.
-    fn check_new_voter(
+    /// Validates the request, and asks the new voter for its supported versions.
+    /// [`Self::on_new_voter_versions`] continues.
+    fn begin_addition(
         &mut self,
         ticket: Ticket,
         add: AddVoterRequest,
         step: &mut Step,
     ) -> Result<(), ChangeError> {
-        self.check_request(add.cluster_id.as_deref(), add.voter, ChangeKind::Add)?;
-        let (voter, now) = (add.voter, step.now.instant);
+        self.check_cluster_and_voter(add.cluster_id.as_deref(), add.voter, ChangeKind::Add)?;
+        let voter = add.voter;
+        let now = step.now.instant;
+
         let endpoints = normalize(add.endpoints);
         let Some(peer) = self.peer_at(voter.id, &endpoints) else {
             let listener = self.config.peer_listener();
-            return Err(invalid(format!(
+            return Err(invalid_request(format!(
                 "Add voter request didn't include the endpoint ({}) for the default listener \
                  ListenerName({listener})",
-                endpoints_text(&endpoints),
+                format_endpoints(&endpoints),
             )));
         };
-        if !are_small(&endpoints) {
+        if !are_within_limits(&endpoints) {
             let text = "Add voter request includes too many endpoints, or too long host names";
-            return Err(invalid(text));
+            return Err(invalid_request(text));
         }
-        self.check_no_change_pending(now, ChangeKind::Add)?;
+
+        self.check_last_change_committed(now, ChangeKind::Add)?;
+
+        // A node id may be in the voter set only once, whatever its directory id.
         if self.voters.ids().contains(&voter.id) {
             let text = format!(
                 "The voter id for {} is already part of the set of voters {}.",
-                key_text(voter),
-                keys_text(self.voters.nodes())
+                format_key(voter),
+                format_keys(self.voters.nodes())
             );
             return Err((ErrorCode::DuplicateVoter, Some(text)));
         }
-        if !self.calls.is_free(peer.name, now) {
-            return Err(timed_out(format!(
+
+        if !self.calls.can_send_to(peer.name, now) {
+            return Err(request_timed_out(format!(
                 "New voter {} is not ready to receive requests",
-                key_text(voter)
+                format_key(voter)
             )));
         }
         self.send(peer, CallKind::Versions, PeerRequest::Versions, step);
+
         let stage = ChangeStage::CheckingVersions {
             voter,
             endpoints,
@@ -132,7 +163,7 @@ impl AsLeader<'_> {
         stage: ChangeStage,
         now: Instant,
     ) {
-        self.state.change.pending = Some(PendingChange {
+        self.state.voter_changes.pending = Some(PendingChange {
             ticket: Some(ticket),
             kind,
             deadline: now.plus_ms(self.config.request_timeout_ms),
@@ -140,45 +171,42 @@ impl AsLeader<'_> {
         });
     }
 
-    /// The new voter responded to ApiVersions, or failed to.
-    pub(in crate::raft) fn versions_received(
+    /// The node that is to be added has responded to ApiVersions, or has failed to.
+    pub(in crate::raft) fn on_new_voter_versions(
         &mut self,
         call: Call,
         outcome: Result<PeerResponse, CallFault>,
         step: &mut Step,
     ) {
-        let Some(ChangeStage::CheckingVersions { voter, .. }) = self
-            .state
-            .change
-            .pending
-            .as_ref()
-            .map(|pending| &pending.stage)
-        else {
+        let pending = self.state.voter_changes.pending.as_ref();
+        let stage = pending.map(|pending| &pending.stage);
+        let Some(&ChangeStage::CheckingVersions { voter, .. }) = stage else {
             return;
         };
-        let voter = *voter;
         if call.peer != PeerName::Node(voter.id) {
             return;
         }
-        let failure = match outcome {
+
+        let (code, reason) = match outcome {
             Ok(PeerResponse::Versions { kraft_versions }) => {
                 match self.append_new_voter(voter, kraft_versions, step) {
                     Ok(()) => return,
                     Err(error) => error,
                 }
             }
-            Ok(PeerResponse::NoController) => invalid(format!(
+            Ok(PeerResponse::NoController) => invalid_request(format!(
                 "Aborted add voter operation for {} since its endpoint is no controller listener",
-                key_text(voter)
+                format_key(voter)
             )),
-            // The timeout of the whole change applies.
+            // The request's own timeout will end the change.
             Err(CallFault::Silent) => return,
             Err(CallFault::Closed) => versions_error("BROKER_NOT_AVAILABLE"),
             Err(CallFault::Unsupported) => versions_error("UNSUPPORTED_VERSION"),
             Ok(_) | Err(CallFault::Garbage) => versions_error("NETWORK_EXCEPTION"),
         };
-        tracing::info!(code = %failure.0, reason = failure.1, "Did not add a voter");
-        self.end_change(failure, step);
+
+        tracing::info!(%code, reason, "Did not add a voter");
+        self.respond_to_pending_change((code, reason), step);
     }
 
     /// Appends the voter set with the new voter if it supports kraft.version and is caught up.
@@ -196,19 +224,22 @@ impl AsLeader<'_> {
                 Some((min, max)) => format!("(min: {min}, max: {max}"),
                 None => "(min: 0, max: 0)".to_owned(),
             };
-            return Err(invalid(format!(
+            return Err(invalid_request(format!(
                 "Aborted add voter operation for {} since the kraft.version range {range} doesn't \
                  support the finalized version {level}",
-                key_text(voter)
+                format_key(voter)
             )));
         };
+
+        // The new voter counts towards the majority at once, so a lagging one would delay commits.
         if !self.state.progress().is_caught_up(voter, step.now.instant) {
-            return Err(timed_out(format!(
+            return Err(request_timed_out(format!(
                 "Aborted add voter operation for {} since it is lagging behind",
-                key_text(voter)
+                format_key(voter)
             )));
         }
-        let Some(pending) = self.state.change.pending.as_mut() else {
+
+        let Some(pending) = self.state.voter_changes.pending.as_mut() else {
             return Ok(());
         };
         let appended = ChangeStage::Appended(self.log.end());
@@ -220,64 +251,76 @@ impl AsLeader<'_> {
         else {
             return Ok(());
         };
-        let ticket = pending.ticket.take_if(|_| !ack_when_committed);
+        let ticket = if ack_when_committed {
+            None
+        } else {
+            pending.ticket.take()
+        };
+
         let mut nodes = self.voters.nodes().to_vec();
         nodes.push(VoterNode {
             key: voter,
             endpoints,
             kraft_versions: supported,
         });
-        self.append_voters(nodes, step);
+        self.append_voter_set(nodes, step);
+
+        // This client does not wait for the commit.
         if let Some(ticket) = ticket {
             step.reply(ticket, ChangeKind::Add.response((ErrorCode::None, None)));
         }
         Ok(())
     }
 
-    /// A leader that removes itself leads until the new voter set is committed, but its own log
-    /// does not count.
-    pub(in crate::raft) fn remove_voter(
+    /// Appends the voter set without a voter. The response waits for its commit. A leader that
+    /// removes itself leads until then, but its own log no longer counts towards the majority.
+    pub(in crate::raft) fn handle_remove_voter(
         &mut self,
         ticket: Ticket,
         remove: RemoveVoterRequest,
         step: &mut Step,
     ) {
-        self.check_change_timeout(step);
+        self.expire_pending_change(step);
         let now = step.now.instant;
-        match self.voters_without(&remove, now) {
+        match self.voter_set_after_removal(&remove, now) {
             Ok(nodes) => {
                 let stage = ChangeStage::Appended(self.log.end());
                 self.set_pending_change(ticket, ChangeKind::Remove, stage, now);
-                self.append_voters(nodes, step);
+                self.append_voter_set(nodes, step);
             }
             Err(error) => step.reply(ticket, ChangeKind::Remove.response(error)),
         }
     }
 
-    fn voters_without(
+    /// The voter set that the request asks for, if the leader may append it now.
+    fn voter_set_after_removal(
         &self,
         remove: &RemoveVoterRequest,
         now: Instant,
     ) -> Result<Vec<VoterNode>, ChangeError> {
         let kind = ChangeKind::Remove;
-        self.check_request(remove.cluster_id.as_deref(), remove.voter, kind)?;
-        self.check_no_change_pending(now, kind)?;
+        self.check_cluster_and_voter(remove.cluster_id.as_deref(), remove.voter, kind)?;
+        self.check_last_change_committed(now, kind)?;
+
+        // The voter must exist, and must not be the last one.
         let mut nodes = self.voters.nodes().to_vec();
         nodes.retain(|node| node.key != remove.voter);
         if nodes.len() == self.voters.nodes().len() || nodes.is_empty() {
             let text = format!(
                 "Cannot remove voter {} from the set of voters {}",
-                key_text(remove.voter),
-                keys_text(self.voters.nodes())
+                format_key(remove.voter),
+                format_keys(self.voters.nodes())
             );
             return Err((ErrorCode::VoterNotFound, Some(text)));
         }
+
         self.check_majority_fetches(&nodes, remove.voter, now)?;
         Ok(nodes)
     }
 
-    /// The new voter set is valid at once. Without a majority of it, the leader resigns, and no
-    /// election succeeds until the silent voters return.
+    /// Checks that a majority of the remaining voters `nodes` fetches. The new voter set takes
+    /// effect at once. Without its majority, the leader would resign, and no election could succeed
+    /// until the silent voters return.
     fn check_majority_fetches(
         &self,
         nodes: &[VoterNode],
@@ -293,15 +336,16 @@ impl AsLeader<'_> {
         if (nodes.len() - silent.len()) * 2 > nodes.len() {
             return Ok(());
         }
-        Err(timed_out(format!(
+
+        Err(request_timed_out(format!(
             "Cannot remove voter {} since the others would have no majority: the voters {} do not \
              fetch. Start or remove those first",
-            key_text(removed),
-            keys_text(&silent)
+            format_key(removed),
+            format_keys(&silent)
         )))
     }
 
-    fn check_request(
+    fn check_cluster_and_voter(
         &self,
         cluster_id: Option<&str>,
         voter: ReplicaKey,
@@ -309,99 +353,120 @@ impl AsLeader<'_> {
     ) -> Result<(), ChangeError> {
         check_cluster_of_change(self.config, cluster_id)?;
         if voter.id < NodeId(0) || voter.directory.is_nil() {
-            return Err(invalid(format!(
+            return Err(invalid_request(format!(
                 "{} voter request didn't include a valid voter",
-                kind.words().0
+                kind.verb()
             )));
         }
         Ok(())
     }
 
-    /// Checks that the last change is committed by this leader.
-    fn check_no_change_pending(&self, now: Instant, kind: ChangeKind) -> Result<(), ChangeError> {
-        if self.state.change.is_pending(now) {
-            return Err(timed_out(
+    /// Checks that the voter set may change now: no other change is in progress or uncommitted.
+    fn check_last_change_committed(
+        &self,
+        now: Instant,
+        kind: ChangeKind,
+    ) -> Result<(), ChangeError> {
+        if self.state.voter_changes.is_pending(now) {
+            return Err(request_timed_out(
                 "Request timed out waiting for leader to handle previous voter change request",
             ));
         }
-        let Some(committed) = self.committed_in_epoch() else {
-            return Err(timed_out(
+
+        // An earlier leader may have appended another change that this leader lacks. The first
+        // commit of this epoch ensures that such a change can never be committed.
+        let Some(committed) = self.high_watermark_in_epoch() else {
+            return Err(request_timed_out(
                 "Request timed out waiting for leader to establish HWM and fence previous voter \
                  changes",
             ));
         };
+
         let level = self.voters.kraft_version();
         if level == 0 {
             let text = format!(
                 "Cluster doesn't support {} voter because the kraft.version feature is {level}",
-                kind.words().1
+                kind.gerund()
             );
             return Err((ErrorCode::UnsupportedVersion, Some(text)));
         }
+
         let changed_at = match self.voters.changed_at() {
             Some(offset) if offset < committed => return Ok(()),
             Some(offset) => format!("Optional[{offset}]"),
             None => "Optional.empty".to_owned(),
         };
-        Err(timed_out(format!(
+        Err(request_timed_out(format!(
             "Request timed out waiting for voters to commit the latest voter change at \
              {changed_at} with HWM {committed}"
         )))
     }
 
-    /// Appends a new voter set, which is valid at once.
-    pub(super) fn append_voters(&mut self, mut nodes: Vec<VoterNode>, step: &mut Step) {
+    /// Appends a new voter set, which takes effect at once.
+    pub(super) fn append_voter_set(&mut self, mut nodes: Vec<VoterNode>, step: &mut Step) {
         nodes.sort_by_key(|node| node.key.id);
         tracing::info!(
-            voters = keys_text(&nodes),
-            moved = moved_text(self.voters.nodes(), &nodes),
+            voters = format_keys(&nodes),
+            moved = format_moved_voters(self.voters.nodes(), &nodes),
             offset = self.log.end().0,
             "The voters change"
         );
+
         self.append_control(vec![ControlRecord::Voters(nodes)], step);
         self.complete_waiting_fetches(step);
+
         // A smaller voter set may have a majority for more records.
         self.advance_high_watermark(step);
     }
 
-    /// The high watermark rose: completes the pending change. A leader that is not in the committed
-    /// voter set resigns, but not before the log shows its gap to the next leader.
-    pub(in crate::raft) fn check_change_committed(&mut self, step: &mut Step) {
+    /// After a rise of the high watermark, responds to the pending change if it is committed. A
+    /// leader that is not in the committed voter set resigns.
+    pub(in crate::raft) fn complete_committed_change(&mut self, step: &mut Step) {
         let Some(committed) = self.log.high_watermark() else {
             return;
         };
-        if let Some(pending) = &self.state.change.pending
+        if let Some(pending) = &self.state.voter_changes.pending
             && let ChangeStage::Appended(offset) = pending.stage
             && offset < committed
         {
-            self.end_change((ErrorCode::None, None), step);
+            self.respond_to_pending_change((ErrorCode::None, None), step);
         }
+
+        // A leader that owes an epoch bump must first commit its beginning. Otherwise the next
+        // leader would not know that it is needed.
         let is_committed = self.voters.changed_at().is_some_and(|at| at < committed);
-        if is_committed && self.voters.find(self.config.node).is_none() && !self.owes_gap() {
+        if is_committed && self.voters.find(self.config.node).is_none() && !self.owes_epoch_bump() {
             self.resign(step, "removed from the voters");
         }
     }
 
-    pub(in crate::raft) fn check_change_timeout(&mut self, step: &mut Step) {
-        if self.state.change.deadline() <= step.now.instant {
-            self.end_change(timed_out("The request timed out."), step);
+    /// Responds with REQUEST_TIMED_OUT if the pending change has run out of time.
+    pub(in crate::raft) fn expire_pending_change(&mut self, step: &mut Step) {
+        if self.state.voter_changes.pending_deadline() <= step.now.instant {
+            self.respond_to_pending_change(request_timed_out("The request timed out."), step);
         }
     }
 
-    fn end_change(&mut self, result: ChangeError, step: &mut Step) {
-        if let Some(pending) = self.state.change.pending.take()
+    /// Ends the pending change, and sends its response unless the client already has one.
+    fn respond_to_pending_change(&mut self, result: ChangeError, step: &mut Step) {
+        if let Some(pending) = self.state.voter_changes.pending.take()
             && let Some(ticket) = pending.ticket
         {
             step.reply(ticket, pending.kind.response(result));
         }
     }
 
-    /// Warns, once in an epoch, if an observer has the id of a voter.
-    pub(in crate::raft) fn log_wiped_voter(&mut self, observer: ReplicaKey) {
+    /// Warns, once in an epoch, if an observer has the node id of a voter, but another directory
+    /// id.
+    pub(in crate::raft) fn warn_of_replaced_directory(&mut self, observer: ReplicaKey) {
         let mut voters = self.voters.nodes().iter();
         if let Some(voter) = voters.find(|node| node.key.id == observer.id)
             && let Some((_, host, port)) = self.config.endpoints.first()
-            && self.state.change.wiped.insert(observer.id)
+            && self
+                .state
+                .voter_changes
+                .warned_of_replacement
+                .insert(observer.id)
         {
             let [remove, add] = replace_voter_commands(&format!("{host}:{port}"), None, voter.key);
             tracing::warn!(
@@ -417,6 +482,7 @@ impl AsLeader<'_> {
     }
 }
 
+/// Rejects AddRaftVoter or RemoveRaftVoter for another cluster, with Kafka's message.
 pub(in crate::raft) fn check_cluster_of_change(
     config: &RaftConfig,
     cluster_id: Option<&str>,
@@ -431,9 +497,10 @@ pub(in crate::raft) fn check_cluster_of_change(
     Err((ErrorCode::InconsistentClusterId, Some(text)))
 }
 
-/// The name after "for" is missing in Kafka, too.
+/// The error for a new voter that has not answered ApiVersions. Kafka's message lacks the voter's
+/// name after "for" too.
 fn versions_error(error: &str) -> ChangeError {
-    timed_out(format!(
+    request_timed_out(format!(
         "Aborted add voter operation for since API_VERSIONS returned an error {error}"
     ))
 }

@@ -1,7 +1,7 @@
 //! The addresses at which this node reaches the voters, and at which they reach this node.
 
-use super::endpoints::is_local;
-use super::{Source, Voters};
+use super::endpoints::is_local_host;
+use super::{VoterSetSource, Voters};
 use crate::raft::config::RaftConfig;
 use crate::raft::messages::{Endpoint, LeaderHint, VoterNode};
 use crate::raft::output::{Peer, PeerName};
@@ -9,44 +9,41 @@ use crate::raft::roles::Follower;
 use crate::types::{Epoch, NodeId};
 
 impl Voters {
-    /// The endpoints that this node names as the leader. In a static quorum, the election has
-    /// tested the listed address, and nothing has tested the advertised one. A listed `localhost`
-    /// would not serve the brokers of a single controller.
-    pub(in crate::raft) fn own_endpoints<'a>(
+    /// The endpoints that this node names as its own while it leads, one for each listener.
+    pub(in crate::raft) fn local_endpoints<'a>(
         &'a self,
         config: &'a RaftConfig,
     ) -> impl Iterator<Item = &'a Endpoint> {
+        // In a static quorum, the election has tested the address in `controller.quorum.voters`,
+        // and nothing has tested the advertised one.
         let listed = match self.source() {
-            Source::Static => self.endpoints(config.node.id),
+            VoterSetSource::Static => self.endpoints(config.node.id),
             _ => &[],
         };
-        config
-            .endpoints
-            .iter()
-            .map(move |advertised @ (listener, ..)| {
-                let same = listed
-                    .iter()
-                    .find(|(name, host, _)| name == listener && !is_local(host));
-                same.unwrap_or(advertised)
-            })
+
+        // But a listed `localhost` would not serve the brokers of a single controller.
+        config.endpoints.iter().map(move |advertised| {
+            let (listener, ..) = advertised;
+            listed
+                .iter()
+                .find(|(name, host, _)| name == listener && !is_local_host(host))
+                .unwrap_or(advertised)
+        })
     }
 
-    /// Names this node as the leader of `epoch`.
+    /// This node as the leader of `epoch` for a response, with its endpoint on `listener`.
     pub(in crate::raft) fn hint_as_leader(
         &self,
         config: &RaftConfig,
         epoch: Epoch,
         listener: &str,
     ) -> LeaderHint {
-        LeaderHint::new(
-            Some(config.node.id),
-            epoch,
-            self.own_endpoints(config),
-            listener,
-        )
+        let endpoints = self.local_endpoints(config);
+        LeaderHint::new(Some(config.node.id), epoch, endpoints, listener)
     }
 
-    /// The one of a node's `endpoints` that this node connects to.
+    /// Selects from the `endpoints` of node `id` the address that this node connects to: the one on
+    /// this node's first controller listener.
     pub(in crate::raft) fn peer_at(
         &self,
         config: &RaftConfig,
@@ -54,10 +51,13 @@ impl Voters {
         endpoints: &[Endpoint],
     ) -> Option<Peer> {
         let listener = config.peer_listener();
-        let named = |listener: &str| endpoints.iter().find(|(name, ..)| name == listener);
-        let (_, host, port) = match (named(listener), endpoints) {
+        let on_listener = |listener: &str| endpoints.iter().find(|(name, ..)| name == listener);
+
+        // A node that only observes has no listener. It takes the only endpoint, or the one on the
+        // listener of its bootstrap servers.
+        let (_, host, port) = match (on_listener(listener), endpoints) {
             (None, [only]) if listener.is_empty() => only,
-            (None, _) if listener.is_empty() => named(self.bootstrap_listener(config)?)?,
+            (None, _) if listener.is_empty() => on_listener(self.bootstrap_listener(config)?)?,
             (found, _) => found?,
         };
         Some(Peer {
@@ -67,31 +67,36 @@ impl Voters {
         })
     }
 
-    /// For a node without listeners: the listener on which a voter is a bootstrap server.
+    /// The name of the listener on which a voter has the address of one of the bootstrap servers.
     fn bootstrap_listener(&self, config: &RaftConfig) -> Option<&str> {
-        let servers = &config.bootstrap;
-        let mut endpoints = self.nodes().iter().flat_map(|it| &it.endpoints);
-        let found = endpoints.find(|(_, h, p)| servers.iter().any(|it| (&it.0, &it.1) == (h, p)));
-        found.map(|(name, ..)| name.as_str())
+        let is_bootstrap_server = |(_, host, port): &&Endpoint| {
+            let mut servers = config.bootstrap.iter();
+            servers.any(|(server_host, server_port)| server_host == host && server_port == port)
+        };
+
+        let mut endpoints = self.nodes().iter().flat_map(|voter| &voter.endpoints);
+        let (listener, ..) = endpoints.find(is_bootstrap_server)?;
+        Some(listener)
     }
 
-    /// The other voters that this node can connect to.
+    /// The other voters that have an address for this node, each with that address.
     pub(in crate::raft) fn peers(&self, config: &RaftConfig) -> Vec<(VoterNode, Peer)> {
-        let others = self.others(config.node.id);
-        let peers = others.filter_map(|node| {
-            let peer = self.peer_at(config, node.key.id, &node.endpoints)?;
-            Some((node.clone(), peer))
+        let peers = self.others(config.node.id).filter_map(|voter| {
+            let peer = self.peer_at(config, voter.key.id, &voter.endpoints)?;
+            Some((voter.clone(), peer))
         });
         peers.collect()
     }
 
-    /// The leader of `role`, if its endpoint is known.
+    /// The address of a follower's leader: the one that it has learned, or else the one in the
+    /// voter set.
     pub(in crate::raft) fn leader_peer(
         &self,
         config: &RaftConfig,
-        role: &Follower,
+        follower: &Follower,
     ) -> Option<Peer> {
-        self.peer_at(config, role.leader, &role.endpoints)
-            .or_else(|| self.peer_at(config, role.leader, self.endpoints(role.leader)))
+        let leader = follower.leader;
+        self.peer_at(config, leader, &follower.leader_endpoints)
+            .or_else(|| self.peer_at(config, leader, self.endpoints(leader)))
     }
 }

@@ -1,4 +1,4 @@
-//! Checks and texts for voters and their endpoints.
+//! Validates the endpoints of voters, and formats voters and endpoints for messages.
 
 use std::collections::BTreeMap;
 
@@ -6,12 +6,13 @@ use crate::raft::messages::{Endpoint, VoterNode};
 use crate::types::ids::base64url;
 use crate::types::{NodeId, ReplicaKey};
 
-/// More listeners than any node has.
+/// A voter may have at most this many endpoints, which is more than any real node has.
 const ENDPOINTS_MAX: usize = 64;
-/// The longest host name (RFC 1035). Also applies to listener names.
+
+/// A host name (RFC 1035) or a listener name may have at most this many bytes.
 const TEXT_BYTES_MAX: usize = 255;
 
-/// Listener names in upper case. If a name repeats, the last endpoint is used.
+/// Converts the listener names to upper case. If a name repeats, its last endpoint is used.
 pub(super) fn normalize(endpoints: Vec<Endpoint>) -> Vec<Endpoint> {
     let mut kept: Vec<Endpoint> = Vec::new();
     for (name, host, port) in endpoints {
@@ -24,30 +25,34 @@ pub(super) fn normalize(endpoints: Vec<Endpoint>) -> Vec<Endpoint> {
     kept
 }
 
-/// Limits the size of the voter set: it is one batch, which every replica has to accept.
-pub(super) fn are_small(endpoints: &[Endpoint]) -> bool {
+/// Whether the endpoints are few and short enough. The voter set is one batch, which every replica
+/// has to accept.
+pub(super) fn are_within_limits(endpoints: &[Endpoint]) -> bool {
     let is_short = |text: &str| text.len() <= TEXT_BYTES_MAX;
-    let mut each = endpoints.iter();
-    endpoints.len() <= ENDPOINTS_MAX && each.all(|(name, host, _)| is_short(name) && is_short(host))
+    let are_short = endpoints
+        .iter()
+        .all(|(name, host, _)| is_short(name) && is_short(host));
+    endpoints.len() <= ENDPOINTS_MAX && are_short
 }
 
-/// As in Kafka's messages.
-pub(super) fn key_text(key: ReplicaKey) -> String {
-    let directory = match key.directory.is_nil() {
-        true => "<undefined>".to_owned(),
-        false => base64url(key.directory),
+/// Formats a node id and a directory id as Kafka's messages do.
+pub(super) fn format_key(key: ReplicaKey) -> String {
+    let directory = if key.directory.is_nil() {
+        "<undefined>".to_owned()
+    } else {
+        base64url(key.directory)
     };
     format!("ReplicaKey(id={}, directoryId={directory})", key.id)
 }
 
-/// As in Kafka's messages.
-pub(super) fn keys_text(nodes: &[VoterNode]) -> String {
-    let keys: Vec<String> = nodes.iter().map(|node| key_text(node.key)).collect();
+/// Formats the keys of these voters as Kafka's messages do.
+pub(super) fn format_keys(nodes: &[VoterNode]) -> String {
+    let keys: Vec<String> = nodes.iter().map(|node| format_key(node.key)).collect();
     format!("[{}]", keys.join(", "))
 }
 
-/// As in Kafka's messages.
-pub(super) fn endpoints_text(endpoints: &[Endpoint]) -> String {
+/// Formats endpoints as Kafka's messages do.
+pub(super) fn format_endpoints(endpoints: &[Endpoint]) -> String {
     let each: Vec<String> = endpoints
         .iter()
         .map(|(name, host, port)| format!("ListenerName({name})={host}/<unresolved>:{port}"))
@@ -56,24 +61,27 @@ pub(super) fn endpoints_text(endpoints: &[Endpoint]) -> String {
 }
 
 /// Whether a host means "this machine" on every machine.
-pub(super) fn is_local(host: &str) -> bool {
+pub(super) fn is_local_host(host: &str) -> bool {
     let address = host.parse::<core::net::IpAddr>();
     host.is_empty()
         || host.eq_ignore_ascii_case("localhost")
-        || address.is_ok_and(|it| it.is_loopback() || it.is_unspecified())
+        || address.is_ok_and(|address| address.is_loopback() || address.is_unspecified())
 }
 
-pub(super) fn urls(endpoints: &[Endpoint]) -> String {
-    let each = endpoints.iter();
-    let each = each.map(|(name, host, port)| format!("{name}://{host}:{port}"));
-    each.collect::<Vec<_>>().join(",")
+/// Formats endpoints as `advertised.listeners` does.
+pub(super) fn format_urls(endpoints: &[Endpoint]) -> String {
+    let urls = endpoints
+        .iter()
+        .map(|(name, host, port)| format!("{name}://{host}:{port}"));
+    urls.collect::<Vec<_>>().join(",")
 }
 
-/// Lists the voters whose endpoints changed.
-pub(super) fn moved_text(before: &[VoterNode], after: &[VoterNode]) -> Option<String> {
+/// Lists the voters whose endpoints differ between two voter sets; `None` if there are none.
+pub(super) fn format_moved_voters(before: &[VoterNode], after: &[VoterNode]) -> Option<String> {
     let moved = after.iter().filter_map(|node| {
         let old = before.iter().find(|old| old.key == node.key)?;
-        let (from, to) = (urls(&old.endpoints), urls(&node.endpoints));
+        let from = format_urls(&old.endpoints);
+        let to = format_urls(&node.endpoints);
         (from != to).then(|| format!("voter {} from {from} to {to}", node.key.id))
     });
     let moved: Vec<String> = moved.collect();
@@ -82,7 +90,7 @@ pub(super) fn moved_text(before: &[VoterNode], after: &[VoterNode]) -> Option<St
 
 /// Stores the previous endpoints of a voter. Returns a warning if the voter returns to the
 /// endpoints before those: a node that is moved does not return, two copies of it alternate.
-pub(super) fn duplicate_warning(
+pub(super) fn track_alternating_endpoints(
     previous: &mut BTreeMap<NodeId, Vec<Endpoint>>,
     old: &VoterNode,
     new: &VoterNode,
@@ -90,14 +98,15 @@ pub(super) fn duplicate_warning(
     if old.endpoints.is_empty() || old.endpoints == new.endpoints {
         return None;
     }
+
     let last = previous.insert(new.key.id, old.endpoints.clone());
     (last.as_ref() == Some(&new.endpoints)).then(|| {
         format!(
             "voter {} alternates between {} and {}: two nodes run with its id and directory.id, \
              one of them with a copy of the directory; stop the copy",
             new.key.id,
-            urls(&old.endpoints),
-            urls(&new.endpoints)
+            format_urls(&old.endpoints),
+            format_urls(&new.endpoints)
         )
     })
 }
@@ -121,10 +130,13 @@ mod tests {
     #[test]
     fn moved_voters_are_listed_with_old_and_new_endpoints() {
         let before = [voter(1, 1), voter(2, 2)];
-        assert_eq!(moved_text(&before, &before), None);
-        assert_eq!(moved_text(&before, &[voter(1, 1), voter(3, 3)]), None);
+        assert_eq!(format_moved_voters(&before, &before), None);
         assert_eq!(
-            moved_text(&before, &[voter(1, 1), voter(2, 3)]).as_deref(),
+            format_moved_voters(&before, &[voter(1, 1), voter(3, 3)]),
+            None
+        );
+        assert_eq!(
+            format_moved_voters(&before, &[voter(1, 1), voter(2, 3)]).as_deref(),
             Some("voter 2 from CONTROLLER://h:2 to CONTROLLER://h:3")
         );
     }
@@ -132,7 +144,8 @@ mod tests {
     #[test]
     fn two_copies_of_a_voter_cause_a_warning_with_both_endpoints() {
         let mut previous = BTreeMap::new();
-        let mut step = |from, to| duplicate_warning(&mut previous, &voter(2, from), &voter(2, to));
+        let mut step =
+            |from, to| track_alternating_endpoints(&mut previous, &voter(2, from), &voter(2, to));
         assert_eq!(step(1, 1), None);
         assert_eq!(step(1, 2), None, "moved");
         assert_eq!(step(2, 3), None, "moved again");

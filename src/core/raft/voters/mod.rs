@@ -1,94 +1,98 @@
-//! The history of the voter set and kraft.version (KIP-853).
+//! The history of the voter set and of kraft.version (KIP-853).
 //!
-//! A record counts from the moment it is in the log, committed or not.
+//! A voter set takes effect as soon as its record is in the local log, committed or not.
 
 pub(super) mod add_remove;
 mod addresses;
 pub(super) mod change;
 mod endpoint_check;
 pub(super) mod endpoints;
-mod own_entry;
+mod local_entry;
 pub(super) mod update;
 
 use std::collections::BTreeSet;
 
-use super::messages::{ControlRecord, VoterNode};
+use super::messages::{ControlRecord, Endpoint, VoterNode};
 use crate::types::{NodeId, Offset, ReplicaKey};
 
-/// The origin of the voter set.
+/// Where this node has its current voter set from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Source {
+pub(super) enum VoterSetSource {
     /// `controller.quorum.voters`, at kraft.version 0.
     Static,
     /// The bootstrap snapshot, which other nodes cannot fetch.
     Bootstrap,
-    /// The log or a later snapshot.
+    /// A record in the log, or in a later snapshot.
     Log,
 }
 
-///
-/// Ordered by offset, because truncation undoes records and a snapshot contains the state at its
-/// end.
+/// The voter sets and kraft.versions in the local log. Older ones are kept, because a truncation
+/// undoes records, and a snapshot needs the state at its end offset.
 #[derive(Clone, Debug)]
 pub(super) struct Voters {
-    /// Used while there is no voter record.
-    configured: Vec<VoterNode>,
-    /// Offset and voters of each record, ascending.
+    /// The voters in `controller.quorum.voters`. They apply while the log has no voter set.
+    static_voters: Vec<VoterNode>,
+    /// The offset and the voters of each VotersRecord, ascending.
     sets: Vec<(Offset, Vec<VoterNode>)>,
-    /// Offset and kraft.version of each record, ascending.
+    /// The offset and the level of each KRaftVersionRecord, ascending.
     versions: Vec<(Offset, u16)>,
-    /// Set until the next [`Self::take_changed`].
-    changed: bool,
-    /// Static voters whose id two processes have used.
+    /// Whether either list has changed since the last [`Self::take_changed`].
+    has_changed: bool,
+    /// The static voters whose node id two processes have used, while this node led.
     shared_ids: BTreeSet<NodeId>,
 }
 
 impl Voters {
-    /// `control`: the control records on disk, ascending by offset.
-    pub(super) fn new(configured: Vec<VoterNode>, control: Vec<(Offset, ControlRecord)>) -> Self {
+    /// Builds the history from the `control` records on disk, which ascend by offset.
+    pub(super) fn new(
+        static_voters: Vec<VoterNode>,
+        control: Vec<(Offset, ControlRecord)>,
+    ) -> Self {
         let mut voters = Self {
-            configured,
+            static_voters,
             sets: Vec::new(),
             versions: Vec::new(),
-            changed: false,
+            has_changed: false,
             shared_ids: BTreeSet::new(),
         };
         for (offset, record) in control {
             voters.apply(offset, record);
         }
-        voters.changed = false;
+
+        voters.has_changed = false;
         voters
     }
 
-    /// Adds a control record at `offset`, -1 for the bootstrap snapshot. Replaces later records.
+    /// Adds the control record at `offset`, which is -1 for the bootstrap snapshot. Records of the
+    /// same kind at that offset or later are replaced.
     pub(super) fn apply(&mut self, offset: Offset, record: ControlRecord) {
         match record {
             ControlRecord::LeaderChange { .. } => {}
             ControlRecord::KraftVersion(version) => {
                 self.versions.retain(|(at, _)| *at < offset);
                 self.versions.push((offset, version));
-                self.changed = true;
+                self.has_changed = true;
             }
-            ControlRecord::Voters(nodes) => {
+            ControlRecord::Voters(voters) => {
                 self.sets.retain(|(at, _)| *at < offset);
-                self.sets.push((offset, nodes));
-                self.changed = true;
+                self.sets.push((offset, voters));
+                self.has_changed = true;
             }
         }
     }
 
-    /// Removes the records at and after `end`.
+    /// Removes the records at and after `end`, so that the voter set before them applies again.
     pub(super) fn truncate(&mut self, end: Offset) {
-        let before = self.versions.len() + self.sets.len();
+        let records_before = self.versions.len() + self.sets.len();
         self.versions.retain(|(at, _)| *at < end);
         self.sets.retain(|(at, _)| *at < end);
-        self.changed |= self.versions.len() + self.sets.len() < before;
+        self.has_changed |= self.versions.len() + self.sets.len() < records_before;
     }
 
-    /// Removes what was replaced before `start`.
+    /// Forgets the records that later ones had already replaced at the new log start `start`.
     pub(super) fn compact(&mut self, start: Offset) {
-        forget_older(&mut self.versions, start);
-        forget_older(&mut self.sets, start);
+        forget_replaced(&mut self.versions, start);
+        forget_replaced(&mut self.sets, start);
     }
 
     /// Replaces the history by the control records of a snapshot that ends at `end`, exclusive. A
@@ -96,67 +100,74 @@ impl Voters {
     pub(super) fn restart(&mut self, end: Offset, control: Vec<ControlRecord>) {
         self.versions.clear();
         self.sets.clear();
-        self.changed = true;
+        self.has_changed = true;
+
         for record in control {
             self.apply(end.prev(), record);
         }
     }
 
-    /// Whether the voter set or kraft.version may have changed since the last call.
+    /// Returns whether the voter set or kraft.version may have changed since the last call.
     pub(super) fn take_changed(&mut self) -> bool {
-        std::mem::take(&mut self.changed)
+        std::mem::take(&mut self.has_changed)
     }
 
-    /// The voters according to the records below `end`.
+    /// The voter set according to the records below `end`.
     pub(super) fn nodes_at(&self, end: Offset) -> &[VoterNode] {
-        last_below(&self.sets, end).map_or(&self.configured, |(_, nodes)| nodes)
+        last_below(&self.sets, end).unwrap_or(&self.static_voters)
     }
 
-    /// See [`Self::nodes_at`].
+    /// The kraft.version according to the records below `end`.
     pub(super) fn kraft_version_at(&self, end: Offset) -> u16 {
-        last_below(&self.versions, end).map_or(0, |(_, version)| *version)
+        last_below(&self.versions, end).copied().unwrap_or(0)
     }
 
+    /// The newest voter set, committed or not.
     pub(super) fn nodes(&self) -> &[VoterNode] {
         self.sets
             .last()
-            .map_or(&self.configured, |(_, nodes)| nodes)
+            .map_or(&self.static_voters, |(_, voters)| voters)
     }
 
+    /// The node ids of the newest voter set.
     pub(super) fn ids(&self) -> Vec<NodeId> {
-        self.nodes().iter().map(|node| node.key.id).collect()
+        self.nodes().iter().map(|voter| voter.key.id).collect()
     }
 
-    pub(super) fn others(&self, own: NodeId) -> impl Iterator<Item = &VoterNode> {
-        self.nodes().iter().filter(move |node| node.key.id != own)
+    /// The newest voter set without the node `local_id`.
+    pub(super) fn others(&self, local_id: NodeId) -> impl Iterator<Item = &VoterNode> {
+        let voters = self.nodes().iter();
+        voters.filter(move |voter| voter.key.id != local_id)
     }
 
+    /// The newest kraft.version, committed or not.
     pub(super) fn kraft_version(&self) -> u16 {
         self.versions.last().map_or(0, |(_, version)| *version)
     }
 
-    pub(super) fn source(&self) -> Source {
+    pub(super) fn source(&self) -> VoterSetSource {
         match self.changed_at() {
-            None => Source::Static,
-            Some(offset) if offset < Offset::ZERO => Source::Bootstrap,
-            Some(_) => Source::Log,
+            None => VoterSetSource::Static,
+            Some(offset) if offset < Offset::ZERO => VoterSetSource::Bootstrap,
+            Some(_) => VoterSetSource::Log,
         }
     }
 
-    /// Offset of the newest voter record; for a snapshot its last offset, -1 for the bootstrap
-    /// snapshot. `None` for static voters.
+    /// The offset of the newest VotersRecord; `None` for static voters. For a voter set from a
+    /// snapshot it is the snapshot's last offset, which is -1 for the bootstrap snapshot.
     pub(super) fn changed_at(&self) -> Option<Offset> {
         self.sets.last().map(|(offset, _)| *offset)
     }
 
-    /// The voter with this key. A static voter has no directory and matches any.
+    /// The voter with this node id and directory id in the newest voter set. A static voter has no
+    /// directory id, and matches any.
     pub(super) fn find(&self, key: ReplicaKey) -> Option<&VoterNode> {
-        find(self.nodes(), key)
+        find_voter(self.nodes(), key)
     }
 
-    /// The voter with this key among those as of `end`, exclusive.
+    /// The voter with this key in the voter set according to the records below `end`.
     pub(super) fn find_at(&self, end: Offset, key: ReplicaKey) -> Option<&VoterNode> {
-        find(self.nodes_at(end), key)
+        find_voter(self.nodes_at(end), key)
     }
 
     /// Whether `key` is the only voter.
@@ -166,60 +177,63 @@ impl Voters {
 
     /// Whether each voter set that the log still has consists of one voter.
     pub(super) fn has_never_grown(&self) -> bool {
-        self.sets.iter().all(|(_, nodes)| nodes.len() == 1)
+        self.sets.iter().all(|(_, voters)| voters.len() == 1)
     }
 
-    /// Empty if there is no such voter.
-    pub(super) fn endpoints(&self, id: NodeId) -> &[(String, String, u16)] {
+    /// The endpoints of the voter `id`; empty if there is no such voter.
+    pub(super) fn endpoints(&self, id: NodeId) -> &[Endpoint] {
         self.nodes()
             .iter()
-            .find(|node| node.key.id == id)
-            .map_or(&[], |node| &node.endpoints)
+            .find(|voter| voter.key.id == id)
+            .map_or(&[], |voter| &voter.endpoints)
     }
 
-    /// Whether `own` and a node with the id `other` are voters.
-    pub(super) fn has_both(&self, own: ReplicaKey, other: NodeId) -> bool {
-        self.find(own).is_some() && self.ids().contains(&other)
+    /// Whether the newest voter set has both `local_key` and a node with the id `other`.
+    pub(super) fn contains_both(&self, local_key: ReplicaKey, other: NodeId) -> bool {
+        self.find(local_key).is_some() && self.ids().contains(&other)
     }
 
-    /// Two processes use the id of this static voter.
-    pub(super) fn note_shared(&mut self, id: NodeId) {
+    /// Records that two processes use the node id of this static voter.
+    pub(super) fn record_shared_id(&mut self, id: NodeId) {
         self.shared_ids.insert(id);
     }
 
-    pub(super) fn is_shared(&self, id: NodeId) -> bool {
+    /// Whether two processes have used the node id of this static voter.
+    pub(super) fn is_id_shared(&self, id: NodeId) -> bool {
         self.shared_ids.contains(&id)
     }
 
-    /// Whether `granted` contains a majority of the voters.
-    pub(super) fn has_majority(&self, granted: &[NodeId]) -> bool {
-        self.count_in(granted) * 2 > self.nodes().len()
+    /// Whether `ids` contains a majority of the newest voter set.
+    pub(super) fn has_majority(&self, ids: &[NodeId]) -> bool {
+        self.count_voters_in(ids) * 2 > self.nodes().len()
     }
 
-    /// Whether no majority is left without `rejected`.
-    pub(super) fn cannot_win(&self, rejected: &[NodeId]) -> bool {
+    /// Whether the voters other than `excluded` are no majority of the newest voter set.
+    pub(super) fn lacks_majority_without(&self, excluded: &[NodeId]) -> bool {
         let voters = self.nodes().len();
-        (voters - self.count_in(rejected)) * 2 <= voters
+        (voters - self.count_voters_in(excluded)) * 2 <= voters
     }
 
-    fn count_in(&self, ids: &[NodeId]) -> usize {
-        let nodes = self.nodes().iter();
-        nodes.filter(|node| ids.contains(&node.key.id)).count()
+    fn count_voters_in(&self, ids: &[NodeId]) -> usize {
+        let voters = self.nodes().iter();
+        voters.filter(|voter| ids.contains(&voter.key.id)).count()
     }
 }
 
-fn find(nodes: &[VoterNode], key: ReplicaKey) -> Option<&VoterNode> {
-    nodes.iter().find(|node| node.key.names(key))
+fn find_voter(voters: &[VoterNode], key: ReplicaKey) -> Option<&VoterNode> {
+    voters.iter().find(|voter| voter.key.names(key))
 }
 
-fn last_below<T>(entries: &[(Offset, T)], end: Offset) -> Option<&(Offset, T)> {
-    entries.iter().rev().find(|(at, _)| *at < end)
+/// The value of the last of the `records` whose offset is below `end`.
+fn last_below<T>(records: &[(Offset, T)], end: Offset) -> Option<&T> {
+    let (_, value) = records.iter().rev().find(|(offset, _)| *offset < end)?;
+    Some(value)
 }
 
-/// Drops the entries before the one that is valid at `start`.
-fn forget_older<T>(entries: &mut Vec<(Offset, T)>, start: Offset) {
-    let counts = entries.iter().rposition(|(at, _)| *at < start);
-    entries.drain(..counts.unwrap_or(0));
+/// Drops the `records` before the one that is in effect at offset `start`.
+fn forget_replaced<T>(records: &mut Vec<(Offset, T)>, start: Offset) {
+    let in_effect = records.iter().rposition(|(offset, _)| *offset < start);
+    records.drain(..in_effect.unwrap_or(0));
 }
 
 #[cfg(test)]
@@ -244,7 +258,7 @@ mod tests {
         assert!(fixed.is_only(node(1, 5).key));
         let recorded = ControlRecord::Voters(vec![node(1, 5), node(2, 6)]);
         let voters = Voters::new(vec![node(9, 0)], vec![(Offset(-1), recorded)]);
-        assert_eq!(voters.source(), Source::Bootstrap);
+        assert_eq!(voters.source(), VoterSetSource::Bootstrap);
         assert!(voters.find(node(1, 5).key).is_some());
         assert!(voters.find(node(1, 6).key).is_none());
         assert!(voters.find(node(9, 0).key).is_none());
@@ -293,13 +307,13 @@ mod tests {
         assert_eq!(voters.nodes().len(), 2);
         voters.truncate(Offset::ZERO);
         assert_eq!(voters.nodes().len(), 1);
-        assert_eq!(voters.source(), Source::Bootstrap);
+        assert_eq!(voters.source(), VoterSetSource::Bootstrap);
         let mut upgraded = Voters::new(vec![node(1, 0)], Vec::new());
         upgraded.apply(Offset(5), ControlRecord::KraftVersion(1));
         upgraded.apply(Offset(6), ControlRecord::Voters(vec![node(1, 7)]));
         upgraded.truncate(Offset(5));
         assert_eq!(upgraded.kraft_version(), 0);
-        assert_eq!(upgraded.source(), Source::Static);
+        assert_eq!(upgraded.source(), VoterSetSource::Static);
         assert_eq!(upgraded.nodes(), [node(1, 0)]);
     }
 
@@ -341,7 +355,11 @@ mod tests {
             let nodes = (1..=voters).map(|id| node(id, 0)).collect();
             let set = Voters::new(nodes, Vec::new());
             let rejected: Vec<NodeId> = (1..=rejections).chain([77]).map(NodeId).collect();
-            assert_eq!(set.cannot_win(&rejected), lost, "{voters} {rejections}");
+            assert_eq!(
+                set.lacks_majority_without(&rejected),
+                lost,
+                "{voters} {rejections}"
+            );
         }
     }
 }

@@ -110,14 +110,17 @@ impl Rig {
     /// Voter 2 fetches nothing, and its address confirms its directory id.
     fn confirm_voter_2(&mut self) {
         let now = Instant(self.now);
-        self.raft
-            .lead(&mut self.step(), |it, _| it.note_fetch(key(2), now));
+        self.raft.with_leader(&mut self.step(), |it, _| {
+            it.track_directory_claim(key(2), now)
+        });
         self.raft.calls.clear();
         let [Output::Send { call, .. }] = self.drive(Input::WakeUp)[..] else {
             panic!("the leader sends BeginQuorumEpoch");
         };
-        let response =
-            Response::BeginQuorumEpoch(SimpleResponse::new(RaftError::None, self.raft.hint("")));
+        let response = Response::BeginQuorumEpoch(SimpleResponse::new(
+            RaftError::None,
+            self.raft.state().leader_hint(""),
+        ));
         let outcome = Ok(PeerResponse::Response(response));
         self.drive(Input::Answered { call, outcome });
     }

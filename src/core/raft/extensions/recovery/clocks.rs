@@ -1,5 +1,8 @@
-//! The time from which a jump takes its epoch. One wrong clock must neither use up the epochs nor
-//! repeat them, so the clocks of the other controllers and the log have a say.
+//! Selects the time from which a voter that has lost its vote derives its next epoch.
+//!
+//! That epoch is the number of seconds since a fixed date (`Epoch::jump`). One wrong clock must
+//! neither use up the epochs nor repeat them, so the clocks of the other controllers and the
+//! timestamps in the log correct the local clock.
 //!
 //! Known limits:
 //!
@@ -17,40 +20,52 @@ use std::collections::BTreeMap;
 
 use crate::types::{Instant, NodeId, Now, Timestamp};
 
-/// A smaller error of the own clock causes no warning.
+/// The local clock may differ from the selected time by this much without a warning.
 const TOLERANCE_MS: u64 = 60_000;
 
-/// Limits the memory for invented ids.
+/// Limits the memory for the clocks of controllers, whose ids any peer can invent.
 const REPORTS_MAX: usize = 1_000;
 
-/// What a recovering voter knows about the time.
+/// The wall clock times that a recovering voter has learned from its log and from other
+/// controllers.
 #[derive(Debug, Default)]
-pub(in crate::raft) struct Clocks {
-    /// The time of the newest record at the start.
-    pub(in crate::raft) written: Timestamp,
-    /// The clock in each controller's answer to this round, and when the answer arrived.
+pub(super) struct ClockReports {
+    /// The timestamp of the newest record in the local log at startup.
+    last_record_time: Timestamp,
+    /// The clock in each controller's response to the current round, and when that response
+    /// arrived.
     reports: BTreeMap<NodeId, (Timestamp, Instant)>,
 }
 
-impl Clocks {
-    pub(super) fn begin_round(&mut self) {
-        self.reports.clear();
-    }
-
-    /// An older kraftd reports the time 0.
-    pub(super) fn note(&mut self, id: NodeId, wall: Timestamp, now: Instant) {
-        if wall != Timestamp(0) && self.reports.len() < REPORTS_MAX {
-            self.reports.insert(id, (wall, now));
+impl ClockReports {
+    pub(super) const fn new(last_record_time: Timestamp) -> Self {
+        Self {
+            last_record_time,
+            reports: BTreeMap::new(),
         }
     }
 
-    /// Warns if the result differs from the own clock.
-    pub(super) fn time(&self, now: Now) -> Timestamp {
-        let others = self.reports.values().map(|(wall, at)| {
-            let passed = now.instant.since(*at);
-            Timestamp(wall.0.saturating_add_unsigned(passed))
+    /// Forgets the clocks of the other controllers, because a new round of queries begins.
+    pub(super) fn clear(&mut self) {
+        self.reports.clear();
+    }
+
+    /// Records the clock of `controller`. An older kraftd reports the time 0, which is ignored.
+    pub(super) fn record(&mut self, controller: NodeId, wall: Timestamp, now: Instant) {
+        if wall != Timestamp(0) && self.reports.len() < REPORTS_MAX {
+            self.reports.insert(controller, (wall, now));
+        }
+    }
+
+    /// The current time according to all known clocks. Warns if the local clock differs from it.
+    pub(super) fn agreed_time(&self, now: Now) -> Timestamp {
+        let other_clocks = self.reports.values().map(|(wall, received_at)| {
+            let passed_ms = now.instant.since(*received_at);
+            Timestamp(wall.0.saturating_add_unsigned(passed_ms))
         });
-        let time = select(others.chain([now.wall]).collect(), self.written);
+        let clocks = other_clocks.chain([now.wall]).collect();
+        let time = select_time(clocks, self.last_record_time);
+
         let error_ms = time.0.abs_diff(now.wall.0);
         if error_ms > TOLERANCE_MS {
             tracing::warn!(
@@ -63,15 +78,17 @@ impl Clocks {
     }
 }
 
-/// Among three clocks or more, the median is right. Of two, the earlier one counts unless the log
-/// is newer. Otherwise only one clock is left, and an earlier time limits it.
-fn select(mut clocks: Vec<Timestamp>, written: Timestamp) -> Timestamp {
+/// Selects the most plausible time, assuming that at most one of the `clocks` is wrong.
+fn select_time(mut clocks: Vec<Timestamp>, last_record_time: Timestamp) -> Timestamp {
     clocks.sort_unstable();
     match clocks[..] {
-        [only] => only.limited_by(written),
-        [earlier, _] if earlier >= written.max(Timestamp::ORIGIN) => earlier,
+        // A single clock may be far ahead, so the log limits it.
+        [only] => only.limited_by(last_record_time),
+        // Of two clocks, the earlier one counts, unless the log shows that it is behind.
+        [earlier, _] if earlier >= last_record_time.max(Timestamp::ORIGIN) => earlier,
         [earlier, later] if earlier >= Timestamp::ORIGIN => later.limited_by(earlier),
-        [_, later] => later.limited_by(written),
+        [_, later] => later.limited_by(last_record_time),
+        // Among three clocks or more, the median is right.
         _ => clocks[clocks.len() / 2],
     }
 }
@@ -85,7 +102,7 @@ mod tests {
     /// All times are days since 2025.
     fn selected(clocks: &[i64], written: i64) -> i64 {
         let day = |it: &i64| Timestamp(Timestamp::ORIGIN.0 + it * DAY_MS);
-        let time = select(clocks.iter().map(day).collect(), day(&written));
+        let time = select_time(clocks.iter().map(day).collect(), day(&written));
         (time.0 - Timestamp::ORIGIN.0) / DAY_MS
     }
 
@@ -118,11 +135,11 @@ mod tests {
             instant: Instant(900),
             wall: wall(DAY_MS),
         };
-        let mut clocks = Clocks::default();
-        clocks.note(NodeId(2), wall(5_000), Instant(100));
-        clocks.note(NodeId(3), Timestamp(0), Instant(100));
-        assert_eq!(clocks.time(now), wall(5_800));
-        clocks.begin_round();
-        assert_eq!(clocks.time(now), now.wall);
+        let mut clocks = ClockReports::default();
+        clocks.record(NodeId(2), wall(5_000), Instant(100));
+        clocks.record(NodeId(3), Timestamp(0), Instant(100));
+        assert_eq!(clocks.agreed_time(now), wall(5_800));
+        clocks.clear();
+        assert_eq!(clocks.agreed_time(now), now.wall);
     }
 }

@@ -5,17 +5,16 @@ use std::fmt;
 use crate::types::conflict::Choice;
 use crate::types::{Epoch, NodeId, Offset};
 
-/// Last epoch and end of a log, in the order in which votes compare them.
-pub(super) type Position = (Epoch, Offset);
-
 /// The promises that a voter can no longer keep. It is stored with the vote until the recovery
 /// ends: otherwise the next start would trust the files that were written meanwhile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
-    /// The vote is unknown, the log is intact.
+    /// The voter no longer knows its vote, but its log is intact.
     Vote,
-    /// The vote is known. The log ended here at the latest; see [`Self::END_UNKNOWN`].
+    /// The voter knows its vote, but lacks records. Its log ended at this epoch and offset at the
+    /// latest; see [`Self::END_UNKNOWN`].
     Records(Epoch, Offset),
+    /// The voter no longer knows its vote, and may lack records.
     VoteAndRecords,
     /// The directory has neither vote nor records: the cluster is new, or the disk was replaced.
     Empty,
@@ -27,7 +26,7 @@ impl Loss {
     /// The offset in [`Self::Records`] if only the epoch of the vote limits what was lost.
     pub const END_UNKNOWN: Offset = Offset(i64::MAX);
 
-    /// This loss during the recovery from an `earlier` one.
+    /// Combines this loss with an `earlier` one from which the voter has not recovered yet.
     #[must_use]
     pub fn after(self, earlier: Option<Self>) -> Self {
         match (self, earlier.unwrap_or(self)) {
@@ -43,16 +42,18 @@ impl Loss {
     }
 }
 
-/// A [`Loss`] as a survey counts it.
+/// How much of its log a voter has lost, as it reports that to other controllers. The order of the
+/// variants is part of the wire format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LossSeverity {
+    /// The voter has lost nothing.
     #[default]
     None,
-    /// The log is intact.
+    /// The voter has lost its vote, but its log is intact.
     Vote,
-    /// The log was intact at some earlier time.
+    /// The voter's log is a copy, which was intact at some earlier time.
     Copy,
-    /// Records are missing for certain.
+    /// The voter certainly lacks records.
     Lost,
 }
 
@@ -80,30 +81,32 @@ impl fmt::Display for Loss {
     }
 }
 
-/// The operator's recovery options. They only change which surveys are valid (`survey.rs`).
+/// The operator's options for a recovery. The three `accept` options only change which responses of
+/// the other controllers are enough evidence (`extensions/recovery/evidence.rs`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RecoveryOptions {
-    /// Give up the controllers that do not answer.
+    /// `--accept-lost-vote`: give up the controllers that do not respond.
     pub accept_lost_vote: bool,
-    /// The same, also if a majority of the voters has lost records. A majority must answer.
+    /// `--accept-lost-log`: give up the controllers that do not respond, and continue even if a
+    /// majority of the voters has lost records. A majority must still respond.
     pub accept_lost_log: bool,
-    /// The same, but only if the longest log has this last epoch and end. The quorum continues in a
-    /// later epoch, so the value does not fit a later loss.
+    /// Acts like `accept_lost_log`, but only if the longest log has this last epoch and end. The
+    /// quorum continues in a later epoch, so the value does not fit a later loss.
     pub accepted_log: Option<(Epoch, Offset)>,
-    /// The directory is a copy, although it does not look like one.
+    /// The operator says that the directory is a copy, although it does not look like one.
     pub is_restored: bool,
-    /// The storage applies it, before raft starts.
+    /// `--keep-history`: the choice between conflicting logs. The storage applies it at startup.
     pub keep_history: Option<Choice>,
 }
 
 /// The proof that the quorum has lost committed metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProvenLoss {
-    /// The replica that knows the most.
+    /// The replica that has reported the highest high watermark beyond the leader's log.
     pub replica: NodeId,
-    /// Its commit offset.
+    /// The high watermark of that replica.
     pub committed: Offset,
-    /// The leader lacks the replica's records from here on.
+    /// The leader lacks the replica's records from this offset on.
     pub shared_end: Offset,
 }
 

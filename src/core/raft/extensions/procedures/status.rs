@@ -1,0 +1,79 @@
+//! The responses that carry this node's status.
+
+use crate::raft::extensions::status;
+use crate::raft::machine::Raft;
+use crate::raft::messages::{
+    DescribeQuorumResponse, LocalStatus, RaftError, Response, VoteRequest, VoteResponse,
+};
+use crate::types::Now;
+
+impl Raft {
+    /// The status of this node, with the voters' endpoints on `listener`.
+    pub(in crate::raft) fn local_status(&self, listener: &str, now: Now) -> LocalStatus {
+        status::local_status(
+            self.state(),
+            &self.extensions.recovery,
+            &self.extensions.conflicts,
+            &self.calls,
+            listener,
+            now,
+        )
+    }
+
+    /// The DescribeQuorum response, with this node's status, that another voter would get.
+    #[must_use]
+    pub fn describe(&self, now: Now) -> DescribeQuorumResponse {
+        self.describe_with_local_status(self.config.peer_listener(), now)
+    }
+
+    pub(in crate::raft) fn describe_with_local_status(
+        &self,
+        listener: &str,
+        now: Now,
+    ) -> DescribeQuorumResponse {
+        DescribeQuorumResponse {
+            local_status: Some(Box::new(self.local_status(listener, now))),
+            ..self.describe_quorum(listener, now)
+        }
+    }
+
+    /// A node answers a status query of its cluster in any role and epoch, and changes nothing.
+    pub(in crate::raft) fn answer_status_query(
+        &self,
+        listener: &str,
+        query: &VoteRequest,
+        now: Now,
+    ) -> VoteResponse {
+        let result = self.config.check_cluster(query.cluster_id.as_deref());
+        VoteResponse {
+            error: RaftError::from_result(result),
+            hint: self.state().leader_hint(listener),
+            granted: false,
+            local_status: result
+                .is_ok()
+                .then(|| Box::new(self.local_status(listener, now))),
+        }
+    }
+
+    /// While this node knows of a conflict, or checks a restore, its responses in elections carry
+    /// its status. The other voters learn of the conflict or the restore from them.
+    pub(in crate::raft) fn attach_status_if_needed(
+        &self,
+        response: &mut Response,
+        listener: &str,
+        now: Now,
+    ) {
+        if self.conflict().is_none() && self.extensions.restore_check.is_none() {
+            return;
+        }
+
+        let field = match response {
+            Response::Vote(vote) => &mut vote.local_status,
+            Response::BeginQuorumEpoch(response) | Response::EndQuorumEpoch(response) => {
+                &mut response.local_status
+            }
+            _ => return,
+        };
+        *field = Some(Box::new(self.local_status(listener, now)));
+    }
+}
