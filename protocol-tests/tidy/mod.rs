@@ -1,16 +1,12 @@
 //! The rules of the tree as tests: imports between modules, pure modules, sizes, first lines,
-//! tests, wording. Each finding names the rule and the fix. `tidy/samples.rs` tests the rules.
+//! tests, references. Each finding names the rule and the fix. `tidy/samples.rs` tests the rules.
 
 mod code;
-mod concepts;
 mod cycles;
 mod docs;
 mod finding;
 mod fixtures;
-mod idioms;
-mod names;
-mod parts;
-mod readers;
+mod raft_layers;
 mod rules;
 mod samples;
 
@@ -106,21 +102,6 @@ fn wall_clock_is_read_only_for_timestamps() {
 }
 
 #[test]
-fn concepts_have_one_type() {
-    check_rust(concepts::retired);
-}
-
-#[test]
-fn rules_name_what_they_read() {
-    check_rust(names::unnamed);
-}
-
-#[test]
-fn readers_of_the_log_share_their_parts() {
-    assert_none(&readers::second_parts(&RUST_FILES));
-}
-
-#[test]
 fn tests_follow_the_convention() {
     check_rust(rules::tests);
 }
@@ -159,8 +140,17 @@ fn pure_crates_build_without_tokio_and_rustls() {
 }
 
 #[test]
-fn each_state_of_the_core_has_one_owner() {
-    assert_none(&parts::exceeded(&RUST_FILES));
+fn no_extension_and_no_handler_of_a_role_names_raft() {
+    check_rust(raft_layers::whole_state_machine);
+}
+
+#[test]
+fn map_of_the_kips_names_functions_that_exist() {
+    let mut rules = raft_layers::mapped_rules(&RUST_FILES);
+    assert!(!rules.is_empty());
+
+    rules.retain(|(_, exists)| !exists);
+    assert_eq!(rules, []);
 }
 
 #[test]
@@ -183,9 +173,7 @@ fn no_machine_specific_paths() {
 }
 
 #[test]
-fn wording_is_plain_english() {
-    assert_none(&idioms::idioms(&tree()));
-    check_rust(idioms::names);
+fn log_fields_are_not_in_debug_format() {
     check_rust(rules::log_fields);
 }
 

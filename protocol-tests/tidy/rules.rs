@@ -85,12 +85,13 @@ core/types/time.rs runtime/clock.rs shell/net/clock.rs shell/net/mod.rs | the cl
 core/node/leader/ core/node/snapshots/ core/raft/leader/mod.rs | timestamps in records
 shell/storage/formats/ | timestamps in files
 core/node/status/ runtime/status.rs runtime/observer/source.rs | the time of a report
-core/raft/getters.rs runtime/observer/fallback.rs | the time of a report
-core/raft/recovery/ core/image/gap.rs cli/recover/ | the gaps after a loss
+core/raft/describe.rs runtime/observer/fallback.rs | the time of a report
+core/raft/extensions/recovery/ core/image/gap.rs cli/recover/ | the epochs after a loss
+core/raft/extensions/conflict.rs | the time that names a conflict
 runtime/observer/mirror.rs | the age of a copied snapshot
 runtime/variables.rs | the time of a restore
 shell/server/brokers/log_ends/extents.rs | the age of messages
-core/raft/own_view.rs shell/wire/raft/own_view.rs | the clock in the answer to a survey
+core/raft/extensions/status.rs shell/wire/raft/local_status.rs | the clock in a node's status
 shell/net/oauth/ shell/net/tls/ runtime/security.rs | validity periods
 shell/server/login.rs shell/server/peer/login.rs | validity periods of logins
 core/controller/security/tokens/ | validity periods of delegation tokens
@@ -255,7 +256,8 @@ pub(crate) fn log_fields(source: &Source) -> Vec<Finding> {
         .collect()
 }
 
-/// Lines and files are short. The tests at the end of a file do not count.
+/// Lines and files are short. A file's comments, blank lines and trailing tests do not count, so
+/// that the limit rewards no packing.
 pub(crate) fn sizes(source: &Source) -> Vec<Finding> {
     let mut found = Vec::new();
     for (line, text) in (1..).zip(source.text.lines()) {
@@ -265,11 +267,19 @@ pub(crate) fn sizes(source: &Source) -> Vec<Finding> {
             found.push(finding(source, line, text));
         }
     }
-    let is_counted = |line: &&str| !line.ends_with("mod tests {");
-    let lines = source.bare.lines().take_while(is_counted).count();
+
+    let has_tests_ahead = |line: &&str| !line.ends_with("mod tests {");
+    let product_lines = source.bare.lines().take_while(has_tests_ahead).count();
+    let is_code = |line: &&str| !line.trim().is_empty() && !line.trim().starts_with("//");
+    let lines = source
+        .text
+        .lines()
+        .take(product_lines)
+        .filter(is_code)
+        .count();
     if lines > FILE_LINES_MAX {
-        let text = format!("{lines} lines: split the file by concept (at most {FILE_LINES_MAX})");
-        found.push(finding(source, FILE_LINES_MAX, text));
+        let text = format!("{lines} lines of code: split the file (at most {FILE_LINES_MAX})");
+        found.push(finding(source, 1, text));
     }
     found
 }

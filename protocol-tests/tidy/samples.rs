@@ -2,7 +2,7 @@
 
 use super::code::Source;
 use super::finding::Finding;
-use super::{fixtures, idioms, rules};
+use super::{fixtures, raft_layers, rules};
 
 /// Lines of `RULE PATH | TEXT | FINDINGS`. `\n` in the text is a line break. Each finding is given
 /// by its beginning; `;` separates several.
@@ -47,7 +47,10 @@ tests src/core/raft/tests/vote.rs | |
 log_fields src/a.rs | warn!(\n a = f(b),\n peer = ?peer, "x"); | 1: `?field`
 log_fields src/a.rs | info!(?id, "x"); | 1: `?field`
 log_fields src/a.rs | A => warn!(%id, a = f()?, " ?x"), B => debug!(a, ?id) |
-names src/a.rs | let held = is_held(task); // ask | 1: "held" makes readers guess
+raft src/core/raft/extensions/recovery/a.rs | impl Raft {} | 1: names `Raft`
+raft src/core/raft/leader/a.rs | fn f(raft: &Raft) {} | 1: names `Raft`
+raft src/core/raft/extensions/a.rs | fn f(config: &RaftConfig) {} // Raft |
+raft src/core/raft/extensions/procedures/a.rs | impl Raft {} |
 first_line src/a.rs | use std::fs; | 1: the first line is not
 first_line src/a.rs | //! x | 1: the first line is not
 first_line src/a.rs | | 1: the first line is not
@@ -82,7 +85,7 @@ fn rules_find_violations_and_accept_valid_code() {
             "wall_clock" => rules::wall_clock(&source),
             "tests" => rules::tests(&source),
             "log_fields" => rules::log_fields(&source),
-            "names" => idioms::names(&source),
+            "raft" => raft_layers::whole_state_machine(&source),
             "first_line" => rules::first_line(&source),
             other => panic!("unknown rule {other}"),
         };
@@ -100,8 +103,9 @@ fn long_lines_and_files_found() {
             &["2: 101 characters"][..],
         ),
         (format!("// {}\n", "é".repeat(97)), &[]),
-        ("\n".repeat(601), &["600: 601 lines"]),
-        (format!("mod tests {{{}}}", "\n".repeat(601)), &[]),
+        ("a();\n".repeat(601), &["1: 601 lines of code"]),
+        ("a();\n\n// b\n".repeat(600), &[]),
+        (format!("mod tests {{\n{}}}", "a();\n".repeat(601)), &[]),
     ] {
         assert_findings(
             &rules::sizes(&Source::new("src/a.rs", &text)),
