@@ -70,7 +70,7 @@ impl Raft {
     /// Notifies the extensions if the high watermark has risen above `old_high_watermark`.
     pub(super) fn report_commit_to_extensions(&mut self, old_high_watermark: Option<Offset>) {
         if self.log.high_watermark() > old_high_watermark {
-            let (extensions, state, _) = self.lend();
+            let (extensions, state, _) = self.lend_extensions();
             extensions.on_commit(state);
         }
     }
@@ -245,7 +245,7 @@ impl Raft {
     /// This node handled no message while it wrote its election state for `write_ms`, so the
     /// timeout of its role is postponed.
     fn on_election_state_written(&mut self, write_ms: u64, now: Instant) {
-        let (extensions, state, _) = self.lend();
+        let (extensions, state, _) = self.lend_extensions();
         let allowance_ms = extensions.decide_write_allowance_ms(state, write_ms, now);
         self.role.on_election_state_durable(allowance_ms, now);
     }

@@ -316,7 +316,7 @@ impl Raft {
         let epoch_start = self.log.end();
         self.with_leader(step, |leader, step| leader.begin_epoch(step));
 
-        let (extensions, state, _) = self.lend();
+        let (extensions, state, _) = self.lend_extensions();
         extensions.on_epoch_begun(state, epoch_start);
     }
 
@@ -385,7 +385,7 @@ impl Raft {
 
     /// Borrows the extensions for a change, beside the view that they read and the table of open
     /// requests through which they send.
-    pub(super) fn lend(&mut self) -> (&mut Extensions, ProtocolState<'_>, &mut Calls) {
+    pub(super) fn lend_extensions(&mut self) -> (&mut Extensions, ProtocolState<'_>, &mut Calls) {
         let state = ProtocolState {
             config: &self.config,
             epoch: self.epoch,

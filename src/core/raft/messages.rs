@@ -1,6 +1,4 @@
 //! Requests and responses between controllers, and the control records in the metadata log.
-//!
-//! A field whose comment says "unchecked" has the value that the peer has sent, whatever it is.
 
 use bytes::Bytes;
 
@@ -24,14 +22,16 @@ pub(super) const UNKNOWN_DIRECTORY: Uuid = Uuid::nil();
 #[derive(Clone, Debug)]
 pub enum Request {
     Vote(VoteRequest),
-    /// A pre-vote with a tagged field. kraftd responds with its status instead of a pre-vote.
+    /// A pre-vote with a kraftd-specific tag. A kraftd node responds with its own [`LocalStatus`]
+    /// instead of a pre-vote.
     StatusQuery(VoteRequest),
     BeginQuorumEpoch(BeginQuorumEpochRequest),
     EndQuorumEpoch(EndQuorumEpochRequest),
     Fetch(FetchRequest),
     FetchSnapshot(FetchSnapshotRequest),
     DescribeQuorum(DescribeQuorumRequest),
-    /// DescribeQuorum with a tagged field. kraftd adds its status to the response.
+    /// A DescribeQuorum with a kraftd-specific tag, which asks the receiver to add its own
+    /// [`LocalStatus`].
     DescribeLocalStatus,
     AddVoter(AddVoterRequest),
     RemoveVoter(RemoveVoterRequest),
@@ -147,17 +147,17 @@ pub struct FetchRequest {
     pub cluster_id: Option<String>,
     /// The sender. Id -1 is a reader that is no replica. The directory id is nil below version 17.
     pub replica: ReplicaKey,
-    /// The sender's current epoch; unchecked.
+    /// The sender's current epoch, as received and not yet validated.
     pub current_leader_epoch: i32,
-    /// The sender's log end; unchecked.
+    /// The sender's log end, as received and not yet validated.
     pub fetch_offset: i64,
-    /// The epoch of the sender's last record; unchecked.
+    /// The epoch of the sender's last record, as received and not yet validated.
     pub last_fetched_epoch: i32,
     /// The high watermark that the replica knows; `i64::MAX` below v18 (KIP-1166).
     pub high_watermark: i64,
-    /// How long the leader may wait for new records; unchecked.
+    /// How long the leader may wait for new records, as received and not yet validated.
     pub max_wait_ms: i32,
-    /// The size limit of the records; unchecked. One batch is sent even if it is larger.
+    /// The size limit of the records. It may be negative. One batch is sent even if it is larger.
     pub max_bytes: i32,
     /// Whether the sender wants no handover of the leadership, because it avoids leading or
     /// recovers. Only kraftd sends this tagged field.
@@ -182,13 +182,13 @@ impl FetchRequest {
 pub struct FetchSnapshotRequest {
     pub cluster_id: Option<String>,
     pub replica: ReplicaKey,
-    /// The sender's current epoch; unchecked.
+    /// The sender's current epoch, as received and not yet validated.
     pub current_leader_epoch: i32,
     /// The snapshot's end offset and epoch.
     pub id: OffsetAndEpoch,
-    /// The position of the first byte to send; unchecked.
+    /// The position of the first byte to send, as received and not yet validated.
     pub position: i64,
-    /// How many bytes to send at most; unchecked.
+    /// How many bytes to send at most, as received and not yet validated.
     pub max_bytes: i32,
 }
 
@@ -196,9 +196,9 @@ pub struct FetchSnapshotRequest {
 #[derive(Clone, Debug)]
 pub struct AddVoterRequest {
     pub cluster_id: Option<String>,
-    /// How long the client waits for the response; unchecked.
+    /// How long the client waits for the response, as received and not yet validated.
     pub timeout_ms: i32,
-    /// The node to add; unchecked, so its id may be negative, and its directory id nil.
+    /// The node to add, as received: its id may be negative, and its directory id nil.
     pub voter: ReplicaKey,
     pub endpoints: Vec<Endpoint>,
     /// Whether the leader responds after the commit, not after the append; always true in version
@@ -210,7 +210,7 @@ pub struct AddVoterRequest {
 #[derive(Clone, Debug)]
 pub struct RemoveVoterRequest {
     pub cluster_id: Option<String>,
-    /// The voter to remove; unchecked.
+    /// The voter to remove, as received and not yet validated.
     pub voter: ReplicaKey,
 }
 
@@ -218,11 +218,12 @@ pub struct RemoveVoterRequest {
 #[derive(Clone, Debug)]
 pub struct UpdateVoterRequest {
     pub cluster_id: Option<String>,
-    /// The sender's current epoch; unchecked.
+    /// The sender's current epoch, as received and not yet validated.
     pub current_leader_epoch: i32,
     pub voter: ReplicaKey,
     pub endpoints: Vec<Endpoint>,
-    /// The lowest and the highest kraft.version that the voter supports; unchecked.
+    /// The lowest and the highest kraft.version that the voter supports, as received and not yet
+    /// validated.
     pub kraft_versions: (i16, i16),
 }
 
@@ -409,7 +410,7 @@ pub struct FetchSnapshotResponse {
     pub slice: Option<SnapshotSlice>,
 }
 
-/// A part of a snapshot file. In a received response, its numbers are unchecked.
+/// A part of a snapshot file. In a received response, its numbers are not yet validated.
 #[derive(Clone, Debug, Default)]
 pub struct SnapshotSlice {
     /// Size of the whole file.

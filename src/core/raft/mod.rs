@@ -10,7 +10,7 @@
 //! |---|---|---|
 //! | a restart restores epoch, vote and leader | `boot.rs` | `select` |
 //! | they are durable before a message shows them | `machine.rs` | `emit_outputs` |
-//! | only voters start elections | `election/timeouts.rs` | `is_eligible` |
+//! | voters start elections, observers do not | `election/timeouts.rs` | `is_eligible` |
 //! | a fetch or election timeout starts one | `election/timeouts.rs` | `handle_timers` |
 //! | the election timeout is random | `election/timeouts.rs` | `draw_election_deadline` |
 //! | a candidate raises the epoch, votes for itself | `transition.rs` | `build_role` |
@@ -21,7 +21,7 @@
 //! | one vote in an epoch | `election/vote.rs` | `is_granted` |
 //! | a majority elects; a loser backs off | `election/candidate.rs` | `count_votes` |
 //! | an epoch begins with LeaderChange | `leader/mod.rs` | `begin_epoch` |
-//! | BeginQuorumEpoch is repeated | `leader/identity.rs` | `send_begin_quorum_epoch` |
+//! | BeginQuorumEpoch is repeated | `leader/announce.rs` | `send_begin_quorum_epoch` |
 //! | its receiver follows | `election/announcements.rs` | `handle_begin_quorum_epoch` |
 //! | without a majority's fetches, resign | `leader/check_quorum.rs` | `must_resign` |
 //! | a resignation ranks the successors | `leader/resign.rs` | `resign` |
@@ -77,6 +77,7 @@
 //! | an election begins with a pre-vote | `transition.rs` | `start_election` |
 //! | a pre-vote keeps epoch and vote | `transition.rs` | `build_prospective` |
 //! | a voter with a working leader rejects it | `election/vote.rs` | `is_granted` |
+//! | unless that leader seems dead | `election/voter.rs` | `vote_state_with_failure_evidence` |
 //! | a granted pre-vote is not stored | `election/voter.rs` | `decide_vote` |
 //! | a majority makes a candidate | `election/candidate.rs` | `count_pre_votes` |
 //! | otherwise the node returns to its leader | `election/candidate.rs` | `give_up_pre_vote` |
@@ -93,6 +94,10 @@
 //!    '---- a newer epoch, from any role
 //! ```
 //!
+//! A prospective voter that does not win returns to its leader, if it knows one. kraftd adds a way
+//! from Follower straight to Candidate: a follower with a silent leader collects its pre-votes
+//! without a role change, and a voter that prefers to lead skips them.
+//!
 //! # What kraftd adds
 //!
 //! Each of these modules says what it adds, and why that is safe.
@@ -106,6 +111,17 @@
 //! * `leader/identity.rs`, `leader/proven_loss.rs` and `leader/stream.rs`: the leader confirms
 //!   which process is a static voter, reports lost records, and saves messages under load.
 //!
+//! Smaller departures from Kafka have their reasons beside their code:
+//!
+//! * A voter whose removal may be uncommitted still starts elections (`election/timeouts.rs`).
+//! * A node does not wait for the votes of unreachable voters (`election/candidate.rs`).
+//! * A request cannot use up the remaining epochs (`election/validation.rs`).
+//! * A follower rejects a response that would delete committed records, and drops the last records
+//!   of a resigned leader (`follower/mod.rs`). It fetches less over a slow link
+//!   (`follower/state.rs`).
+//! * The leader refuses a change of the voters that would leave no working majority, and delays its
+//!   resignation after its own removal while it owes an epoch bump (`voters/add_remove.rs`).
+//!
 //! # Contract
 //!
 //! [`Raft::handle`] is the only call that changes the state. [`Raft::next_wakeup`] returns when to
@@ -116,8 +132,7 @@
 //!
 //! While the election state is being written, the core defers requests, timers and the shutdown, so
 //! other nodes see only durable state. Every request gets exactly one response, even if the node
-//! loses leadership. A fetch that waits for records ends with an append, a higher high watermark,
-//! its deadline, or the loss of leadership.
+//! loses leadership. A fetch that waits for records gets it by its deadline.
 //!
 //! Each input is one *step*. `dispatch.rs` passes the input to its handler, and `follow_up` in
 //! `machine.rs` then counts votes and derives the requests that the role needs. The handlers of the

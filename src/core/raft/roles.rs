@@ -183,6 +183,11 @@ impl Follower {
         }
     }
 
+    /// Whether the leader has resigned, refuses connections, or is late with a fetch response.
+    pub(super) fn suspects_leader_failure(&self) -> bool {
+        !self.leader_liveness.may_be_alive() || self.fetch_monitor.is_leader_silent()
+    }
+
     /// The leader has responded, so the fetch timeout restarts, and now expires at `deadline`.
     pub(super) fn on_leader_response(&mut self, deadline: Instant) {
         self.has_fetched = true;
@@ -206,7 +211,7 @@ impl LeaderLiveness {
     }
 
     /// Whether the leader may still lead. One lost connection does not prove the opposite.
-    pub(super) fn may_be_alive(self) -> bool {
+    fn may_be_alive(self) -> bool {
         match self {
             Self::Alive => true,
             Self::Disconnected { has_refused, .. } => !has_refused,
@@ -223,8 +228,8 @@ impl Prospective {
         fast_election.is_none_or(|fast| fast.is_leader_gone || fast.leader_deadline.is_none())
     }
 
-    /// The leader has sent EndQuorumEpoch. If this node's fast election fails, its next election
-    /// starts at `deadline`.
+    /// The leader has sent EndQuorumEpoch, so a fast election need not wait for its response. If
+    /// this node returns to the follower role, its fetch timeout expires at `deadline`.
     pub(super) fn on_leader_resigned(&mut self, deadline: Instant) {
         if let Some(fast) = &mut self.fast_election {
             fast.is_leader_gone = true;
@@ -362,7 +367,8 @@ impl Role {
         *deadline = deadline.plus_ms(allowance_ms);
     }
 
-    /// The part of the role that decides whether this node grants a vote or a pre-vote.
+    /// The part of the role from which standard KRaft decides whether to grant a vote or a
+    /// pre-vote.
     pub(super) fn vote_state(&self) -> VoteState {
         match self {
             Self::Unattached(Unattached { leader, voted, .. })
@@ -372,9 +378,7 @@ impl Role {
             },
             Self::Candidate(_) | Self::Resigned(_) => VoteState::VotedForItself,
             Self::Follower(follower) => VoteState::Follower {
-                has_live_leader: follower.has_fetched
-                    && follower.leader_liveness.may_be_alive()
-                    && !follower.fetch_monitor.is_leader_silent(),
+                has_live_leader: follower.has_fetched,
             },
             Self::Leader(_) => VoteState::Leader,
         }

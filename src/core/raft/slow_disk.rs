@@ -9,7 +9,8 @@
 //! time does not count as silence. The follower keeps its leader, and reports in its response to
 //! BeginQuorumEpoch that it replicates, which the leader counts like a fetch.
 //!
-//! This is safe because it only moves timeouts: such a report acknowledges no record.
+//! This is safe because any leader may resign, any node may refuse a fetch, and a follower's report
+//! acknowledges no record.
 
 use super::machine::Raft;
 use super::messages::{

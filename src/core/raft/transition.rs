@@ -48,7 +48,7 @@ impl Raft {
         // A candidacy needs a further epoch, and a voter that avoids leading lets the others go
         // first.
         if matches!(to, Transition::Candidate) {
-            let (extensions, state, _) = self.lend();
+            let (extensions, state, _) = self.lend_extensions();
             if !state.epoch.has_next() || extensions.decide_to_delay_candidacy(state, now) {
                 return;
             }

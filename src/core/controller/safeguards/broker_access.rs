@@ -23,26 +23,30 @@ const ANSWER_TIMEOUT_MS: u64 = 2_000;
 /// queries can fail because a broker opens its ports only after its unfencing.
 const RETRY_BACKOFF_STEP_MS: u64 = 20;
 const RETRY_BACKOFF_MS_MAX: u64 = 1_000;
-/// The first backoff between two access checks of a broker. It doubles with each check, because
-/// brokers log each refusal.
-const CHECK_BACKOFF_MS: u64 = 2_000;
-const CHECK_DOUBLINGS_MAX: u32 = 8;
-/// How often the backoff between access checks may double while a broker cannot be reached. Once it
-/// becomes reachable, we must notice that soon, or elections would not wait for it after a restart.
+/// The first backoff between two checks of our credentials and ACLs on a broker. It doubles with
+/// each check, because brokers log each refusal.
+const CREDENTIALS_CHECK_BACKOFF_MS: u64 = 2_000;
+const CHECK_BACKOFF_DOUBLINGS_MAX: u32 = 8;
+/// How often the backoff between checks of our credentials and ACLs may double while a broker
+/// cannot be reached. Once it becomes reachable, we must notice that soon, or elections would not
+/// wait for it after a restart.
 const CHECK_DOUBLINGS_WHILE_FAILING_MAX: u32 = 3;
-/// How long queries stay small after a throttled response. A client quota covers some seconds.
-const THROTTLED_MS: u64 = 60_000;
-/// How long `kraftd status` reports a client quota after it has kept an answer from an election.
-const QUOTA_NOTE_MS: u64 = 3_600_000;
+/// How long log queries cover fewer partitions after a broker has throttled one. A client quota
+/// covers some seconds.
+const SMALL_QUERIES_AFTER_THROTTLE_MS: u64 = 60_000;
+/// How long `kraftd status` reports that a client quota has throttled a log query that an election
+/// needed.
+const QUOTA_STATUS_NOTE_MS: u64 = 3_600_000;
 
-/// What a broker's latest answers have shown about the controller's access to it.
+/// Whether the controller can query a broker's logs, to judge by the broker's latest answers.
 #[derive(Debug, PartialEq, Eq)]
-enum AccessState {
+enum QueryAbility {
     Unknown,
     Works,
-    /// We lack a permission on the topic of this partition.
+    /// The controller's principal lacks an ACL on the topic of this partition.
     Denied(QueriedPartition),
-    /// The broker has refused us altogether, and only the operator can fix that.
+    /// The broker has refused the query as a whole, for example our credentials. Only the operator
+    /// can fix that.
     Refused(QueryFailure),
     /// Queries get no connection or no valid answer.
     Failing {
@@ -51,12 +55,13 @@ enum AccessState {
     },
 }
 
-/// What a waiting election still needs from one broker about one partition.
-pub(super) enum AnswerState<'a> {
+/// Whether a broker has answered the log query of an election that waits for a log comparison.
+pub(super) enum LogAnswerState<'a> {
     /// The election no longer waits, or the broker cannot be queried.
     NotNeeded,
     Unanswered,
-    /// The broker has given this answer, and is queried again only for new questions.
+    /// The broker has given this answer about its log, and is queried again only for details that
+    /// the answer lacks.
     Answered(&'a LogEnd),
 }
 
@@ -64,15 +69,15 @@ pub(super) enum AnswerState<'a> {
 #[derive(Debug)]
 struct BrokerQueryState {
     epoch: BrokerEpoch,
-    access: AccessState,
+    access: QueryAbility,
     /// Whether our credentials and permissions worked the last time that we reached the broker.
     has_worked: bool,
-    /// The partitions to ask about next. For one without questions, the query asks only for the
-    /// start and end offsets of the log.
+    /// The partitions for the next log query to this broker, each with the log details to ask for.
+    /// With none, the query asks only for the start and end offsets of the log.
     pending: BTreeMap<PartitionKey, Vec<Question>>,
     /// The partitions that a throttled response has left unanswered.
     throttled: BTreeSet<PartitionKey>,
-    /// How many partitions of one query may have questions, until `throttled_until`.
+    /// For how many partitions one query may ask for log details, until `throttled_until`.
     detailed_partitions_max: usize,
     throttled_until: Instant,
     /// When an election last had to do without this broker's answer because of a client quota.
@@ -80,24 +85,24 @@ struct BrokerQueryState {
     next_query_at: Instant,
     consecutive_failures: u64,
     next_check_at: Instant,
-    /// How often the backoff between access checks has doubled.
+    /// How often the backoff between checks of our credentials and ACLs has doubled.
     check_doublings: u32,
 }
 
 /// The controller's client-side view of all brokers: whether it can query them, and what it will
 /// ask next. The log comparison and the detection of sick brokers share it.
 #[derive(Debug, Default)]
-pub(in crate::controller) struct BrokerAccess {
+pub(in crate::controller) struct BrokerLogQueries {
     brokers: BTreeMap<NodeId, BrokerQueryState>,
     unfenced_periods: BTreeMap<NodeId, UnfencedPeriod>,
-    /// Until when each fenced broker counts as starting up. A metadata fetch of the broker renews
-    /// its entry, even an expired one.
+    /// Until when each fenced broker counts as starting up, so that elections may wait for it. A
+    /// metadata fetch of the broker renews its entry, even an expired one.
     pub starting_until: BTreeMap<NodeId, Instant>,
     /// The queries that the node has yet to send to the brokers.
     pub outgoing_queries: Vec<LogQuery>,
 }
 
-impl BrokerAccess {
+impl BrokerLogQueries {
     /// The query state of `broker`. It starts from scratch with each new broker epoch.
     fn state_mut(&mut self, broker: &Broker) -> &mut BrokerQueryState {
         let initial = || BrokerQueryState::new(broker.epoch);
@@ -157,7 +162,7 @@ impl BrokerAccess {
     /// Whether the queries to `broker` have been failing for at least [`UNREACHABLE_MS`].
     pub(super) fn is_failing_persistently(&self, view: &View<'_>, broker: &Broker) -> bool {
         self.state(broker).is_some_and(|state| match state.access {
-            AccessState::Failing { since, .. } => view.now.instant.since(since) >= UNREACHABLE_MS,
+            QueryAbility::Failing { since, .. } => view.now.instant.since(since) >= UNREACHABLE_MS,
             _ => false,
         })
     }
@@ -167,7 +172,7 @@ impl BrokerAccess {
     pub(super) fn queue_queries<'a>(
         &mut self,
         view: &View<'_>,
-        answer_state: impl Fn(&Broker, PartitionKey) -> AnswerState<'a>,
+        answer_state: impl Fn(&Broker, PartitionKey) -> LogAnswerState<'a>,
     ) {
         let now = view.now.instant;
         for (id, state) in &mut self.brokers {
@@ -178,7 +183,8 @@ impl BrokerAccess {
                 continue;
             };
 
-            let partitions = state.take_pending(view, |key| answer_state(broker, key));
+            let partitions =
+                state.take_partitions_for_next_query(view, |key| answer_state(broker, key));
             if let Some(query) = build_comparison_query(view, broker, partitions) {
                 state.next_query_at = now.plus_ms(ANSWER_TIMEOUT_MS);
                 self.outgoing_queries.push(query);
@@ -186,8 +192,8 @@ impl BrokerAccess {
         }
     }
 
-    /// Records that the election of partition `key` has taken place. Warns if a client quota has
-    /// kept the answer of broker `id` from it.
+    /// Records that the election of partition `key` has taken place. Warns if it lacked the answer
+    /// of broker `id` because a client quota had throttled our query.
     pub(super) fn on_election_concluded(&mut self, view: &View<'_>, id: NodeId, key: PartitionKey) {
         let now = view.now.instant;
         let Some(state) = self.brokers.get_mut(&id) else {
@@ -199,7 +205,7 @@ impl BrokerAccess {
         }
 
         let previous_miss = state.missed_election_at.replace(now);
-        if previous_miss.is_none_or(|at| now.since(at) >= THROTTLED_MS) {
+        if previous_miss.is_none_or(|at| now.since(at) >= SMALL_QUERIES_AFTER_THROTTLE_MS) {
             tracing::warn!(
                 "Elections could not compare the logs of broker {id}: a client quota throttles \
                  the controller's queries; see `kraftd status`"
@@ -207,9 +213,9 @@ impl BrokerAccess {
         }
     }
 
-    /// Called for each heartbeat of an active broker. Until our credentials and permissions are
-    /// known to work there, this queues an *access check*: a query about one of its replicas.
-    pub(super) fn check_access(&mut self, view: &View<'_>, broker: &Broker) {
+    /// Called for each heartbeat of an active broker. Until our credentials and ACLs are known to
+    /// work there, this checks them with a query about one of the broker's replicas.
+    pub(super) fn check_credentials_and_acls(&mut self, view: &View<'_>, broker: &Broker) {
         let now = view.now.instant;
         if self.is_failing_persistently(view, broker) {
             let period = self.unfenced_periods.entry(broker.id).or_default();
@@ -217,14 +223,14 @@ impl BrokerAccess {
         }
 
         let state = self.state_mut(broker);
-        if state.access == AccessState::Works || state.next_check_at > now {
+        if state.access == QueryAbility::Works || state.next_check_at > now {
             return;
         }
 
         // After a denial, ask about the same partition again: ACLs differ between topics.
         let image = view.committed;
         let denied = match &state.access {
-            AccessState::Denied(partition) => image.partition(partition.topic_id, partition.index),
+            QueryAbility::Denied(partition) => image.partition(partition.topic_id, partition.index),
             _ => None,
         };
         let found = denied
@@ -237,26 +243,27 @@ impl BrokerAccess {
         let partition = found.map(|found| queried_partition(found, [Question::Details]));
         let query = build_comparison_query(view, broker, Vec::from_iter(partition));
 
-        if matches!(state.access, AccessState::Failing { .. }) {
+        if matches!(state.access, QueryAbility::Failing { .. }) {
             state.check_doublings = state.check_doublings.min(CHECK_DOUBLINGS_WHILE_FAILING_MAX);
         }
-        state.next_check_at = now.plus_ms(CHECK_BACKOFF_MS << state.check_doublings);
+        state.next_check_at = now.plus_ms(CREDENTIALS_CHECK_BACKOFF_MS << state.check_doublings);
         if let Some(query) = query {
-            state.check_doublings = CHECK_DOUBLINGS_MAX.min(state.check_doublings + 1);
+            state.check_doublings = CHECK_BACKOFF_DOUBLINGS_MAX.min(state.check_doublings + 1);
             self.outgoing_queries.push(query);
         }
     }
 
-    /// Makes the next access check of each broker due at once, after credentials or ACLs changed.
-    pub(super) fn reset_check_backoffs(&mut self) {
+    /// Makes the next check of our credentials and ACLs on each broker due at once, because they
+    /// may have changed.
+    pub(super) fn reset_credentials_check_backoffs(&mut self) {
         for state in self.brokers.values_mut() {
             state.next_check_at = Instant(0);
             state.check_doublings = 0;
         }
     }
 
-    /// Updates the access state and the backoff of `broker` from the result of an access check or
-    /// of a query for a log comparison.
+    /// Updates whether we can query `broker`, and the retry backoff, from the result of a
+    /// credentials check or of a query for a log comparison.
     pub(super) fn on_comparison_answer(
         &mut self,
         view: &View<'_>,
@@ -285,46 +292,47 @@ impl BrokerAccess {
             Err(QueryFailure::Failed(error)) => {
                 let since = match state.access {
                     // A failed connection does not show that an earlier refusal has ended.
-                    AccessState::Refused(_) => return,
-                    AccessState::Failing { since, .. } => since,
+                    QueryAbility::Refused(_) => return,
+                    QueryAbility::Failing { since, .. } => since,
                     _ => now,
                 };
                 let error = error.clone();
-                AccessState::Failing { since, error }
+                QueryAbility::Failing { since, error }
             }
             Err(refusal) => {
-                let is_new = !matches!(state.access, AccessState::Refused(_));
+                let is_new = !matches!(state.access, QueryAbility::Refused(_));
                 if is_new && SafeguardPolicy::of(view).compare_ms() > 0 {
                     let id = broker.id;
                     tracing::warn!("Elections cannot compare the logs of broker {id}: {refusal}");
                 }
-                AccessState::Refused(refusal.clone())
+                QueryAbility::Refused(refusal.clone())
             }
             Ok(ends) => {
                 let mut results = answer.query.partitions.iter().zip(ends);
                 state.adapt_to_throttling(now, results.clone());
 
-                // Only an answer with details shows that we have the permission to read.
+                // Only an answer with log details, beyond the offsets, shows that our ACLs allow
+                // reading the topic.
                 let has_details = || ends.iter().flatten().any(|log| log.details.is_some());
                 match results.find(|(_, result)| **result == Err(NoLogEnd::Denied)) {
-                    Some((partition, _)) => AccessState::Denied(partition.clone()),
-                    None if has_details() => AccessState::Works,
-                    None if matches!(state.access, AccessState::Denied(_)) => return,
-                    None if state.has_worked => AccessState::Works,
-                    None => AccessState::Unknown,
+                    Some((partition, _)) => QueryAbility::Denied(partition.clone()),
+                    None if has_details() => QueryAbility::Works,
+                    None if matches!(state.access, QueryAbility::Denied(_)) => return,
+                    None if state.has_worked => QueryAbility::Works,
+                    None => QueryAbility::Unknown,
                 }
             }
         };
 
-        if !matches!(access, AccessState::Failing { .. }) {
-            state.has_worked = access == AccessState::Works;
+        if !matches!(access, QueryAbility::Failing { .. }) {
+            state.has_worked = access == QueryAbility::Works;
         }
         state.access = access;
     }
 
-    /// Updates the access state of `broker` from the result of a query of the sick-broker monitor.
-    /// Those show when access ends and when it returns, but do not affect any backoff.
-    pub(super) fn on_monitor_answer(
+    /// Updates whether we can query `broker`, from the result of a query for the detection of sick
+    /// brokers. Such results do not affect any backoff.
+    pub(super) fn on_sick_broker_query_answer(
         &mut self,
         view: &View<'_>,
         broker: &Broker,
@@ -333,23 +341,23 @@ impl BrokerAccess {
         let state = self.state_mut(broker);
         let query = &answer.query;
 
-        // The monitor also tries listeners that elections do not use.
+        // The detection of sick brokers also tries listeners that log comparisons do not use.
         let is_from_election_listener = || {
             query_listener(view.settings, broker)
                 .is_some_and(|listener| listener.host == query.host && listener.port == query.port)
         };
         match (&answer.ends, &state.access) {
-            (Ok(_), AccessState::Failing { .. }) if state.has_worked => {
-                state.access = AccessState::Works;
+            (Ok(_), QueryAbility::Failing { .. }) if state.has_worked => {
+                state.access = QueryAbility::Works;
             }
-            (Err(QueryFailure::Failed(error)), AccessState::Works) => {
-                state.access = AccessState::Failing {
+            (Err(QueryFailure::Failed(error)), QueryAbility::Works) => {
+                state.access = QueryAbility::Failing {
                     since: view.now.instant,
                     error: error.clone(),
                 };
             }
             (Err(failure), _) if failure.is_refusal() && is_from_election_listener() => {
-                state.access = AccessState::Refused(failure.clone());
+                state.access = QueryAbility::Refused(failure.clone());
                 state.has_worked = false;
             }
             _ => {}
@@ -373,7 +381,7 @@ impl BrokerAccess {
 
     /// What keeps the controller from querying `broker`, as the kind and the text of a note for
     /// `kraftd status`. `None` if no problem is known.
-    pub(super) fn access_problem(
+    pub(super) fn log_query_problem(
         &self,
         view: &View<'_>,
         broker: &Broker,
@@ -385,16 +393,16 @@ impl BrokerAccess {
         }
 
         let state = self.state(broker)?;
-        let is_recent = |at| view.now.instant.since(at) < QUOTA_NOTE_MS;
+        let is_recent = |at| view.now.instant.since(at) < QUOTA_STATUS_NOTE_MS;
         match &state.access {
-            AccessState::Denied(partition) => {
+            QueryAbility::Denied(partition) => {
                 Some((NoteKind::QueryDenied, partition.topic.to_string()))
             }
-            AccessState::Refused(QueryFailure::Unidentified) => {
+            QueryAbility::Refused(QueryFailure::Unidentified) => {
                 Some((NoteKind::Unidentified, String::new()))
             }
-            AccessState::Refused(refusal) => Some((NoteKind::QueryRejected, refusal.to_string())),
-            AccessState::Failing { error, .. } if self.is_failing_persistently(view, broker) => {
+            QueryAbility::Refused(refusal) => Some((NoteKind::QueryRejected, refusal.to_string())),
+            QueryAbility::Failing { error, .. } if self.is_failing_persistently(view, broker) => {
                 Some((NoteKind::QueryFailed, error.clone()))
             }
             _ if state.missed_election_at.is_some_and(is_recent) => {
@@ -409,7 +417,7 @@ impl BrokerQueryState {
     const fn new(epoch: BrokerEpoch) -> Self {
         Self {
             epoch,
-            access: AccessState::Unknown,
+            access: QueryAbility::Unknown,
             has_worked: false,
             pending: BTreeMap::new(),
             throttled: BTreeSet::new(),
@@ -425,10 +433,10 @@ impl BrokerQueryState {
 
     /// Removes as many partitions from `pending` as fit into one query, and returns those about
     /// which the broker has something new to answer.
-    fn take_pending<'a>(
+    fn take_partitions_for_next_query<'a>(
         &mut self,
         view: &View<'_>,
-        answer_state: impl Fn(PartitionKey) -> AnswerState<'a>,
+        answer_state: impl Fn(PartitionKey) -> LogAnswerState<'a>,
     ) -> Vec<QueriedPartition> {
         let mut detailed_left = self.detailed_partitions_max;
         if self.throttled_until <= view.now.instant {
@@ -442,15 +450,16 @@ impl BrokerQueryState {
                 break;
             };
             let previous_answer = match answer_state(key) {
-                AnswerState::NotNeeded => continue,
-                AnswerState::Unanswered => None,
-                AnswerState::Answered(log) => Some(log),
+                LogAnswerState::NotNeeded => continue,
+                LogAnswerState::Unanswered => None,
+                LogAnswerState::Answered(log) => Some(log),
             };
             let Some(found) = view.image.find(key) else {
                 continue;
             };
 
-            // The new answer replaces the previous one, so the query repeats the old questions.
+            // The broker's new answer replaces its previous one, so the query asks for the earlier
+            // log details again.
             let answered = || previous_answer.into_iter().flat_map(LogEnd::answered);
             let is_new = |question: &Question| answered().all(|known| known != *question);
             if previous_answer.is_none() || questions.iter().any(is_new) {
@@ -462,7 +471,7 @@ impl BrokerQueryState {
     }
 
     /// Records which partitions the broker has throttled. It would throttle the same query again,
-    /// so the next query has questions for only half as many partitions.
+    /// so the next query asks for the log details of only half as many partitions.
     fn adapt_to_throttling<'a>(
         &mut self,
         now: Instant,
@@ -483,9 +492,10 @@ impl BrokerQueryState {
         }
 
         self.detailed_partitions_max = throttled_count.div_ceil(2);
-        self.throttled_until = now.plus_ms(THROTTLED_MS);
+        self.throttled_until = now.plus_ms(SMALL_QUERIES_AFTER_THROTTLE_MS);
 
-        // A single partition cannot be halved; only time frees the quota.
+        // A query for a single partition cannot get smaller, so wait longer for the client quota to
+        // recover.
         let backoff_ms = if throttled_count == 1 {
             RETRY_BACKOFF_MS_MAX
         } else {
@@ -520,8 +530,9 @@ pub fn queried_partition(
     }
 }
 
-/// Builds a query for the start and end offsets of `partitions`, and for their questions. Returns
-/// `None` if there are no partitions, or if the broker has no listener for queries.
+/// Builds a query for the log start and end offsets of `partitions`, and for the log details that
+/// each entry asks for. Returns `None` if there are no partitions, or if the broker has no listener
+/// for queries.
 fn build_comparison_query(
     view: &View<'_>,
     broker: &Broker,

@@ -16,18 +16,20 @@ const SCAN_INTERVAL_MS: u64 = 1_000;
 /// The progress of the repeated scan over the partitions that demoted brokers lead.
 #[derive(Debug, Default)]
 pub(in crate::controller) struct BrokerDemotion {
-    /// When the next step runs: at once on a new controller, and after each config change.
+    /// When leaders are next moved off demoted brokers: at once on a new controller, and after each
+    /// config change.
     pub(in crate::controller) due: Instant,
     /// The ids of the demoted brokers as of the last step.
     demoted: Vec<i32>,
     /// The index in `demoted` of the broker whose partitions the next step scans.
     broker_index: usize,
-    /// Where the scan of that broker's partitions continues.
+    /// Where the scan continues among the partitions of the demoted broker at `broker_index`.
     position: ScanPosition,
 }
 
 impl BrokerDemotion {
-    /// Cancels a due step if no broker is demoted, and none was at the last step.
+    /// Cancels the scheduled scan for demoted leaders if no broker is demoted, and none was at the
+    /// last step.
     pub(in crate::controller) fn cancel_step_if_idle(&mut self, view: &View<'_>) {
         if self.due <= view.now.instant
             && self.demoted.is_empty()
@@ -80,7 +82,8 @@ impl BrokerDemotion {
             }
         }
 
-        // The next broker follows at once, and the next scan of all brokers after the interval.
+        // The next demoted broker is scanned at once. After the last one, wait for
+        // `SCAN_INTERVAL_MS`.
         self.broker_index = (self.broker_index + 1) % self.demoted.len();
         self.position = ScanPosition::default();
         if self.broker_index == 0 {

@@ -19,8 +19,8 @@ pub(in crate::controller) struct DecisionDraft<'a> {
 }
 
 impl DecisionDraft<'_> {
-    /// Computes the record or the deferred election that `change` leads to, without adding it to
-    /// this draft.
+    /// Computes the `PartitionChangeRecord` for `change`, and the election that must wait for a log
+    /// comparison, if any. Adds neither to this draft.
     pub(in crate::controller) fn compute(&self, change: Change<'_>) -> Changed {
         change.record(self.gate.as_ref())
     }

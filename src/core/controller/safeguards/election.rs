@@ -49,8 +49,8 @@ pub(in crate::controller) fn choose_leader(
         }
     }
 
-    // A quarantined broker leads only on probation, or for lack of a healthy successor. A preferred
-    // election must not take that partition away.
+    // A broker in `kraftd.sick.brokers` leads only to show that it has recovered, or for lack of a
+    // healthy successor. A preferred election must not take that partition away.
     let kind = if rules.sick.contains(partition.leader) {
         Election::Online
     } else {
@@ -60,8 +60,9 @@ pub(in crate::controller) fn choose_leader(
 }
 
 impl ElectionOutcome {
-    /// Determines whether `choice` leads at once. `replicas` are the partition's replicas after the
-    /// change. Without a `gate`, no election waits for a log comparison.
+    /// Determines whether the elected replica `choice` leads at once, or only after a log
+    /// comparison. `replicas` are the partition's replicas after the change. If `gate` is `None`,
+    /// no election waits.
     pub(in crate::controller) fn from_choice(
         choice: Option<Choice>,
         gate: Option<&ComparisonGate<'_>>,

@@ -10,8 +10,8 @@ use super::crash_detection::{CrashDetector, CrashSignal};
 use super::demotion::BrokerDemotion;
 use super::draft::DecisionDraft;
 use super::log_comparison::comparator::LogComparator;
-use super::log_comparison::{ComparisonCounts, ElectionWriter, LogComparisons};
-use super::replaced_disks::{DirectoryRefusal, PendingDirectoryReports, ReplacedDiskRule};
+use super::log_comparison::{ComparisonCounts, ElectionRecordWriter, LogComparisons};
+use super::replaced_disks::{DirectoryRefusal, PendingDirectoryAssignments, ReplacedDiskRule};
 use super::second_process::SecondProcessDetector;
 use super::shutdown_guard::{ShutdownDecision, ShutdownGuard};
 use super::sick_brokers::{IsrDecision, SickBrokerSafeguard, UnfenceDecision};
@@ -29,7 +29,7 @@ use crate::types::{Instant, NodeId, Uuid};
 pub struct Safeguards {
     pub(super) crash_detector: CrashDetector,
     pub(super) shutdown_guard: ShutdownGuard,
-    pub(super) directory_reports: PendingDirectoryReports,
+    pub(super) directory_assignments: PendingDirectoryAssignments,
     pub(super) second_processes: SecondProcessDetector,
     pub(super) comparisons: LogComparisons,
     pub(super) sick_brokers: SickBrokerSafeguard,
@@ -53,7 +53,7 @@ pub(in crate::controller) struct HeartbeatOutcome {
 /// What a periodic step of the safeguards means for the controller's other periodic tasks.
 #[derive(Clone, Copy, Default)]
 pub(in crate::controller) struct PeriodicStepOutcome {
-    /// A safeguard has used this step, so no other task may run in it.
+    /// A safeguard has done work in this controller step, so no other periodic task may run in it.
     pub has_used_step: bool,
     /// A broker may get its leaders back, so a round of preferred elections should start.
     pub needs_preferred_round: bool,
@@ -61,8 +61,9 @@ pub(in crate::controller) struct PeriodicStepOutcome {
 
 /// The methods that the node calls to exchange probes and queries with the network.
 impl Safeguards {
-    /// Takes over the `prober` that this node used as a standby controller. `fetchers` are the
-    /// nodes that have fetched the metadata log since this node became the Raft leader.
+    /// Hands crash detection the `prober` of broker ports that this node used as a standby
+    /// controller. `fetchers` are the nodes that have fetched the metadata log since this node
+    /// became the Raft leader.
     pub fn take_over(&mut self, prober: PortProber, fetchers: &[NodeId], now: Instant) {
         self.crash_detector.take_over(prober, now);
         for id in fetchers {
@@ -112,7 +113,7 @@ impl Safeguards {
         Self {
             crash_detector: CrashDetector::default(),
             shutdown_guard: ShutdownGuard::default(),
-            directory_reports: PendingDirectoryReports::default(),
+            directory_assignments: PendingDirectoryAssignments::default(),
             second_processes: SecondProcessDetector::default(),
             comparisons: LogComparisons::new(settings, image, now),
             sick_brokers: SickBrokerSafeguard::new(settings, image),
@@ -127,7 +128,8 @@ impl Safeguards {
         self.comparisons.disable();
     }
 
-    /// Creates the empty draft to which a handler adds its changes. [`Self::finish`] completes it.
+    /// Creates the empty list of records and deferred elections to which a request handler adds its
+    /// changes. [`Self::finish`] completes it.
     pub(in crate::controller) fn draft<'a>(&self, view: &View<'a>) -> DecisionDraft<'a> {
         DecisionDraft {
             gate: self.comparisons.gate(view),
@@ -143,16 +145,18 @@ impl Safeguards {
         draft: DecisionDraft<'_>,
     ) -> Vec<VersionedRecord> {
         if !draft.deferred.is_empty() {
-            let comparator = LogComparator::new(view, &self.directory_reports);
+            let comparator = LogComparator::new(view, &self.directory_assignments);
             for deferred in draft.deferred {
-                self.comparisons.start_waiting(&comparator, deferred);
+                self.comparisons
+                    .start_waiting_for_comparison(&comparator, deferred);
             }
         }
         draft.records
     }
 
-    /// Called before the controller handles any request. Schedules a new check of the demoted
-    /// brokers or of our access to the brokers, if the request can change these.
+    /// Called before the controller handles any request. A config change schedules a scan for
+    /// demoted leaders. An ACL or SCRAM change schedules a new check of our credentials and ACLs on
+    /// the brokers.
     pub(in crate::controller) fn on_request(&mut self, view: &View<'_>, request: &Request) {
         match request {
             Request::AlterConfigs(_) | Request::IncrementalAlterConfigs(_) => {
@@ -161,7 +165,7 @@ impl Safeguards {
             Request::CreateAcls(_)
             | Request::DeleteAcls(_)
             | Request::AlterUserScramCredentials(_) => {
-                self.comparisons.access.reset_check_backoffs();
+                self.comparisons.access.reset_credentials_check_backoffs();
             }
             _ => {}
         }
@@ -239,8 +243,9 @@ impl Safeguards {
             .on_heartbeat(view, broker, broker.fenced);
     }
 
-    /// Returns the broker to fence, if `signal` completes the evidence of its crash. `periodic_due`
-    /// is when the controller's next periodic task is due; a long delay shows a stalled controller.
+    /// Returns the broker to fence, if `signal` (closed connections or a port probe) proves its
+    /// crash. `periodic_due` is when the controller's next periodic task is due; a long delay shows
+    /// a stalled controller.
     pub(in crate::controller) fn decide_crash_fencing<'a>(
         &mut self,
         view: &View<'a>,
@@ -292,9 +297,10 @@ impl Safeguards {
             .collect()
     }
 
-    /// Schedules a check of the pending directory reports, because a broker has registered.
+    /// Schedules a new check of the pending AssignReplicasToDirs assignments, because a broker has
+    /// registered.
     pub(in crate::controller) fn on_registration_decided(&mut self) {
-        self.directory_reports.schedule_check_now();
+        self.directory_assignments.schedule_check_now();
     }
 
     /// Decides whether the leader of `found` may change the ISR to `new_isr`. Called for a request
@@ -319,7 +325,8 @@ impl Safeguards {
         self.sick_brokers.on_records_decided(view, records);
     }
 
-    /// Whether a report of `directory` must come from a second process with the id of `broker`.
+    /// Whether an AssignReplicasToDirs request for `directory` must come from a second process with
+    /// the id of `broker`.
     pub(in crate::controller) fn is_foreign_directory(
         &self,
         view: &View<'_>,
@@ -331,8 +338,8 @@ impl Safeguards {
             .is_foreign_directory(view, sessions, broker, directory)
     }
 
-    /// Decides on a report (AssignReplicasToDirs) that the replica of `broker` is in `directory`.
-    /// Returns the reason for a refusal, or `None` to accept the report.
+    /// Decides on an AssignReplicasToDirs entry that puts the replica of `broker` in `directory`.
+    /// Returns the reason for a refusal, or `None` to accept the assignment.
     pub(in crate::controller) fn decide_directory_report(
         &mut self,
         rule: &ReplacedDiskRule<'_>,
@@ -340,8 +347,8 @@ impl Safeguards {
         broker: &Broker,
         directory: Uuid,
     ) -> Option<DirectoryRefusal> {
-        self.directory_reports
-            .decide_report(rule, found, broker, directory)
+        self.directory_assignments
+            .decide_assignment(rule, found, broker, directory)
     }
 
     /// Records the `refusals` in one AssignReplicasToDirs request of broker `id`, for the log and
@@ -353,7 +360,7 @@ impl Safeguards {
         refusals: &[DirectoryRefusal],
     ) {
         if refusals.contains(&DirectoryRefusal::CouldErase) {
-            self.directory_reports.on_replica_held(view, id);
+            self.directory_assignments.on_replica_kept_offline(view, id);
         }
     }
 
@@ -365,7 +372,7 @@ impl Safeguards {
         results: &mut Results,
         has_handover: bool,
     ) -> Vec<VersionedRecord> {
-        let comparator = LogComparator::new(view, &self.directory_reports);
+        let comparator = LogComparator::new(view, &self.directory_assignments);
         let mut draft = self.draft(view);
 
         results.waiting.retain(|key| {
@@ -373,7 +380,7 @@ impl Safeguards {
                 self.comparisons.advance_election(
                     &comparator,
                     *key,
-                    ElectionWriter::Caller,
+                    ElectionRecordWriter::Caller,
                     &mut draft,
                 );
             }
@@ -390,7 +397,7 @@ impl Safeguards {
     pub(in crate::controller) fn due(&self) -> Instant {
         let deadlines = [
             self.crash_detector.due(),
-            self.directory_reports.due(),
+            self.directory_assignments.due(),
             self.comparisons.due(),
             self.sick_brokers.due(),
             self.catch_up.due(),
@@ -398,8 +405,8 @@ impl Safeguards {
         deadlines.into_iter().fold(self.demotion.due, Instant::min)
     }
 
-    /// Runs the timers that write no records. Called before each periodic task; `periodic_due` is
-    /// when that task should have run.
+    /// Runs the timers of crash detection and demotion, which write no records. Called before each
+    /// periodic task; `periodic_due` is when that task should have run.
     pub(in crate::controller) fn run_timers(&mut self, view: &View<'_>, periodic_due: Instant) {
         self.crash_detector.run_timers(view, periodic_due);
         self.demotion.cancel_step_if_idle(view);
@@ -418,13 +425,14 @@ impl Safeguards {
         let now = view.now.instant;
         let mut outcome = PeriodicStepOutcome::default();
 
-        // During a handover, a broker that is being fenced still looks active. So the log
-        // comparison and the failover of sick brokers, which choose leaders, wait for its end.
-        if self.directory_reports.due() <= now {
-            self.directory_reports.step(view, sessions, draft);
+        // While a broker's leaders are moved over several steps for its fencing, it still looks
+        // active. So the log comparison and the failover of sick brokers, which choose leaders,
+        // wait until that is done.
+        if self.directory_assignments.due() <= now {
+            self.directory_assignments.step(view, sessions, draft);
             outcome.has_used_step = true;
         } else if self.comparisons.due() <= now && !has_handover {
-            let comparator = LogComparator::new(view, &self.directory_reports);
+            let comparator = LogComparator::new(view, &self.directory_assignments);
             self.comparisons
                 .step(&comparator, works.has_elections(), draft);
             if self.comparisons.due() > now {
@@ -439,14 +447,14 @@ impl Safeguards {
         }
 
         if !outcome.has_used_step && self.catch_up.due() <= now {
-            outcome.needs_preferred_round |= self.catch_up.refresh(view);
+            outcome.needs_preferred_round |= self.catch_up.update_catching_up_brokers(view);
         }
         outcome
     }
 
     /// Updates which brokers are catching up, before a periodic round of preferred elections.
     pub(in crate::controller) fn on_preferred_round_start(&mut self, view: &View<'_>) {
-        self.catch_up.refresh(view);
+        self.catch_up.update_catching_up_brokers(view);
     }
 
     /// Whether periodic preferred elections must skip broker `id`, because it is catching up.

@@ -18,9 +18,10 @@ const TEXT_NOTES_MAX: usize = 40;
 /// The limit on the notes of one kind in a node's status report, for kinds with only a broker id.
 const ID_NOTES_MAX: usize = 1_500;
 const NOTE_CHARS_MAX: usize = 1_000;
-/// How long a replica counts as on hold after a refusal. Its broker repeats the refused directory
-/// report within this time.
-const HELD_REPLICA_NOTE_MS: u64 = 15_000;
+/// How long `kraftd status` shows that a replica on a replaced disk is kept offline, after we have
+/// refused its directory assignment. The broker repeats its AssignReplicasToDirs request within
+/// this time.
+const REPLACED_DISK_NOTE_MS: u64 = 15_000;
 
 impl Safeguards {
     /// Remembers the principal that sent a heartbeat of `broker`, if it is allowed only through
@@ -80,10 +81,10 @@ impl Safeguards {
         );
 
         let held = self
-            .directory_reports
-            .last_held_at
+            .directory_assignments
+            .last_kept_offline_at
             .iter()
-            .filter(|(_, held_at)| view.now.instant.since(**held_at) < HELD_REPLICA_NOTE_MS)
+            .filter(|(_, held_at)| view.now.instant.since(**held_at) < REPLACED_DISK_NOTE_MS)
             .map(|(id, _)| *id);
         notes.extend(held.take(ID_NOTES_MAX).map(without_text(NoteKind::NewDisk)));
 
@@ -101,7 +102,8 @@ impl Safeguards {
                 .map(without_text(NoteKind::Absent)),
         );
 
-        // The most serious illnesses come first, so the limit cuts off the others.
+        // Sort the sick brokers by severity, so that the limit on notes drops the least serious
+        // ones.
         let mut diagnoses = Vec::from_iter(self.sick_brokers.diagnoses());
         diagnoses.sort_by_key(|diagnosis| diagnosis.illness);
         notes.extend(
@@ -111,7 +113,7 @@ impl Safeguards {
                 .map(|diagnosis| diagnosis.note()),
         );
 
-        let comparator = LogComparator::new(view, &self.directory_reports);
+        let comparator = LogComparator::new(view, &self.directory_assignments);
         for mut noted in self.comparisons.notes(&comparator) {
             if let Note::Plain(_, text) | Note::Comparison { numbers: text, .. } = &mut noted.note {
                 *text = truncate(text, NOTE_CHARS_MAX / 2);

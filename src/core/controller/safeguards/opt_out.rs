@@ -50,8 +50,8 @@ impl Safeguards {
         let before = SafeguardPolicy::of(view);
         let after = SafeguardPolicy::resolve(preview.image(), view.settings);
 
-        // Deleting the dynamic value counts too: it uncovers the static config of the next active
-        // controller, which we do not know.
+        // Deleting the dynamic `kraftd.protections.enable` can turn the protections off too: the
+        // static config of the next active controller then applies, which we do not know.
         let may_uncover_opt_out = before.protections_enabled()
             && before.dynamic(PROTECTIONS).is_some()
             && after.dynamic(PROTECTIONS).is_none();
@@ -65,8 +65,8 @@ impl Safeguards {
         let mut offline = view.image.partitions_without_leader();
         let is_replicated = |found: &FoundPartition<'_>| found.state.replicas().len() > 1;
         let at_risk = self
-            .directory_reports
-            .first_held_partition(&ReplacedDiskRule::new(view, sessions))
+            .directory_assignments
+            .first_partition_with_refused_assignment(&ReplacedDiskRule::new(view, sessions))
             .or_else(|| offline.find(is_replicated));
         match at_risk {
             Some(found) => Err(partition_at_risk_error(found)),

@@ -12,10 +12,10 @@ use crate::keys::{
 };
 use crate::types::NodeId;
 
-/// The static config of the active controller: its own settings on that controller, and elsewhere
-/// what it has reported of them.
+/// The static config (`server.properties`) of the active controller. That controller reads it
+/// directly, and other processes use the values that it has reported.
 pub trait StaticConfigSource {
-    /// The id of that controller, if known. Dynamic configs for this node id apply to it.
+    /// The node id of the active controller, if known. Dynamic configs for this id apply to it.
     fn node(&self) -> Option<NodeId>;
 
     fn value(&self, key: &str) -> Option<&str>;
@@ -57,7 +57,7 @@ impl<'a> SafeguardPolicy<'a> {
         }
     }
 
-    /// The policy that applies to the controller's current decision.
+    /// The effective safeguard configs for the metadata and the static config in `view`.
     pub fn of(view: &View<'a>) -> Self {
         Self::resolve(view.image, view.settings)
     }
@@ -126,7 +126,8 @@ impl<'a> SafeguardPolicy<'a> {
         SickBrokerAction::of(self.value(SICK_ACTION))
     }
 
-    /// The brokers whose replicas may lead from a new disk at once, as in Kafka.
+    /// The brokers in `kraftd.trusted.disk.brokers`, whose replicas may lead from a new disk at
+    /// once, as in Kafka.
     pub fn trusted_disks(self) -> BrokerList<'a> {
         if self.is_off_by_opt_out(TRUSTED_DISKS) {
             BrokerList(Some("*"))

@@ -29,21 +29,24 @@ use crate::records::VersionedRecord;
 use crate::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED, is_reserved};
 use crate::types::{BrokerEpoch, Instant, NodeId, Uuid};
 
-/// The interval between two checks of the pending reports, once a check has changed nothing.
-const CHECK_INTERVAL_MS: u64 = 100;
+/// The interval between two checks of the pending directory assignments, once a check has changed
+/// nothing.
+const ASSIGNMENT_RECHECK_INTERVAL_MS: u64 = 100;
 
-/// Why the controller refuses a broker's report of a replica's log directory.
+/// Why the controller refuses to assign a replica to a log directory (AssignReplicasToDirs).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::controller) enum DirectoryRefusal {
     /// The replica could be elected, and erase the data that another replica has kept.
     CouldErase,
-    /// The reporting process may not be registered yet, or the partition's leader seems dead.
+    /// The broker process that sent the assignment may not be registered yet, or the partition's
+    /// leader seems dead.
     Premature,
-    /// The report comes from a second process with the id of a running broker.
+    /// The assignment comes from a second process with the id of a running broker.
     Foreign,
 }
 
-/// Judges reports of replica directories against the metadata and the sessions of one moment.
+/// Decides, from the current metadata and broker sessions, whether an AssignReplicasToDirs entry
+/// could let an empty replica on a replaced disk become the leader.
 pub(in crate::controller) struct ReplacedDiskRule<'a> {
     rules: Rules<'a>,
     election_configs: ElectionConfigs<'a>,
@@ -67,15 +70,15 @@ impl<'a> ReplacedDiskRule<'a> {
         }
     }
 
-    /// Whether this safeguard covers the replica of `broker`: the partition has other replicas, the
-    /// broker's disks are not trusted, and the topic forbids unclean elections.
+    /// Whether the replica of `broker` is kept from leading on a replaced disk: the partition has
+    /// other replicas, the broker's disks are not trusted, and the topic forbids unclean elections.
     fn applies_to(&self, found: FoundPartition<'_>, broker: NodeId) -> bool {
         found.state.replicas().len() > 1
             && !self.trusted_brokers.contains(broker.0)
             && !self.election_configs.allows_unclean(found.topic)
     }
 
-    /// Why the report that the replica of `broker` is in `directory` must be refused for now, or
+    /// Why the assignment of the replica of `broker` to `directory` must be refused for now, or
     /// `None` if it can be accepted.
     fn refusal_reason(
         &self,
@@ -95,8 +98,9 @@ impl<'a> ReplacedDiskRule<'a> {
         let could_erase =
             comes_online && leader < 0 && partition.replicas().iter().any(may_have_data);
 
-        // A new process reports a directory that is not registered. Or, if it lacks one of several
-        // disks, it recreates the replicas of that disk in the remaining directories.
+        // A restarted broker that has not registered yet names a directory that is not registered.
+        // Or, if it lacks one of several disks, it recreates the replicas of that disk in the
+        // remaining directories.
         let is_unregistered = !is_reserved(directory) && !broker.has_online_dir(directory);
         let is_move = !is_reserved(directory)
             && partition
@@ -145,8 +149,8 @@ impl<'a> ReplacedDiskRule<'a> {
         })
     }
 
-    /// Starts a log comparison if Kafka would elect the held replica of `broker`, because the new
-    /// disk may be a complete copy.
+    /// Starts a log comparison if Kafka would elect the replica of `broker` that we keep offline
+    /// for its replaced disk, because the new disk may be a complete copy.
     fn start_comparison(
         &self,
         found: FoundPartition<'a>,
@@ -208,47 +212,50 @@ impl ReplicaKey {
     }
 }
 
-/// A broker's report of the log directory of one of its replicas.
+/// The log directory that a broker has named for one of its replicas in AssignReplicasToDirs.
 #[derive(Debug)]
-struct DirectoryReport {
+struct RequestedDirectoryAssignment {
     broker_epoch: BrokerEpoch,
     directory: Uuid,
     /// Whether we have seen the broker unfenced with this directory in its registration.
     was_unfenced: bool,
 }
 
-impl DirectoryReport {
+impl RequestedDirectoryAssignment {
     fn on_broker_seen(&mut self, broker: &Broker) {
         self.was_unfenced |= !broker.fenced && broker.directories.contains(&self.directory);
     }
 
-    /// Whether the reporting process has ended. The next process may have the old disk again.
+    /// Whether the broker process that sent this assignment has ended. The next process may have
+    /// the old disk again.
     fn is_outdated(&self, broker: &Broker) -> bool {
         self.was_unfenced && broker.fenced
     }
 
-    /// Whether the metadata still lacks this report, and the broker has not registered since.
+    /// Whether the metadata still lacks this directory assignment, and the broker has not
+    /// registered again since it sent it.
     fn awaits_registration(&self, found: FoundPartition<'_>, broker: &Broker) -> bool {
         let assigned = found.state.directory_of(broker.id.0);
         broker.epoch == self.broker_epoch && assigned.is_some_and(|old| old != self.directory)
     }
 }
 
-/// The directory reports that the controller has refused for now, or has accepted for a leaderless
-/// partition that still needs its election.
+/// The AssignReplicasToDirs entries that the controller has refused for now, or has accepted for a
+/// leaderless partition that still needs its election.
 #[derive(Debug, Default)]
-pub(in crate::controller) struct PendingDirectoryReports {
-    reports: BTreeMap<ReplicaKey, DirectoryReport>,
-    /// For each broker, when one of its replicas was last kept on hold.
-    pub(in crate::controller) last_held_at: BTreeMap<NodeId, Instant>,
+pub(in crate::controller) struct PendingDirectoryAssignments {
+    reports: BTreeMap<ReplicaKey, RequestedDirectoryAssignment>,
+    /// For each broker, when we last kept one of its replicas offline because of a replaced disk.
+    pub(in crate::controller) last_kept_offline_at: BTreeMap<NodeId, Instant>,
     next_step_at: Instant,
-    /// The report with which the next step begins; `None` to begin with the first one.
+    /// The replica whose pending assignment the next step checks first; `None` to start from the
+    /// beginning.
     resume_at: Option<ReplicaKey>,
-    /// How many reports the steps have checked since the last one that changed something.
+    /// How many pending assignments have been checked since the last one that changed something.
     checked_without_change: usize,
 }
 
-impl PendingDirectoryReports {
+impl PendingDirectoryAssignments {
     /// When [`Self::step`] must run next.
     pub(in crate::controller) fn due(&self) -> Instant {
         if self.reports.is_empty() {
@@ -258,9 +265,10 @@ impl PendingDirectoryReports {
         }
     }
 
-    /// Decides on a report that the replica of `broker` is in `directory`, and remembers the report
-    /// if it needs later work. Returns the reason for a refusal, or `None` to accept the report.
-    pub(super) fn decide_report(
+    /// Decides on a request to assign the replica of `broker` to `directory`, and remembers it if
+    /// it must be written later or needs an election. Returns the reason for a refusal, or `None`
+    /// to accept it.
+    pub(super) fn decide_assignment(
         &mut self,
         rule: &ReplacedDiskRule<'_>,
         found: FoundPartition<'_>,
@@ -280,7 +288,7 @@ impl PendingDirectoryReports {
             && (!rule.trusted_brokers.is_wildcard() || self.reports.contains_key(&key));
 
         if needs_election || refusal.is_some() {
-            let mut report = DirectoryReport {
+            let mut report = RequestedDirectoryAssignment {
                 broker_epoch: broker.epoch,
                 directory,
                 was_unfenced: false,
@@ -293,8 +301,9 @@ impl PendingDirectoryReports {
         refusal
     }
 
-    /// The first partition that has a refused report, and whose leader is missing or seems dead.
-    pub(super) fn first_held_partition<'a>(
+    /// The first partition that has a refused directory assignment, and whose leader is missing or
+    /// seems dead.
+    pub(super) fn first_partition_with_refused_assignment<'a>(
         &self,
         rule: &ReplacedDiskRule<'a>,
     ) -> Option<FoundPartition<'a>> {
@@ -308,9 +317,9 @@ impl PendingDirectoryReports {
         })
     }
 
-    /// The directory in the pending report for the replica on broker `id`, provided that the broker
-    /// has registered that directory.
-    pub(in crate::controller) fn reported_directory(
+    /// The directory in the pending assignment of the replica on broker `id`, provided that the
+    /// broker has registered that directory.
+    pub(in crate::controller) fn requested_directory(
         &self,
         image: &Image,
         found: FoundPartition<'_>,
@@ -325,21 +334,22 @@ impl PendingDirectoryReports {
         is_registered.then_some(directory)
     }
 
-    /// Makes a check of all pending reports due at once. A broker's registration can end a hold,
-    /// and the unfencing that follows must find the replicas online.
+    /// Makes a check of all pending directory assignments due at once. A broker's registration can
+    /// make a refused assignment acceptable, and the unfencing that follows must find the replicas
+    /// online.
     pub(in crate::controller) fn schedule_check_now(&mut self) {
         self.next_step_at = Instant::default();
         self.resume_at = None;
         self.checked_without_change = 0;
     }
 
-    /// Records for `kraftd status` that a replica of broker `id` is on hold. The first time for a
-    /// broker, this also logs a warning.
-    pub(super) fn on_replica_held(&mut self, view: &View<'_>, id: NodeId) {
-        self.last_held_at
+    /// Records for `kraftd status` that a replica of broker `id` is kept offline because of a
+    /// replaced disk. The first time for a broker, this also logs a warning.
+    pub(super) fn on_replica_kept_offline(&mut self, view: &View<'_>, id: NodeId) {
+        self.last_kept_offline_at
             .retain(|id, _| view.image.broker(*id).is_some());
 
-        let previous = self.last_held_at.insert(id, view.now.instant);
+        let previous = self.last_kept_offline_at.insert(id, view.now.instant);
         if previous.is_none() {
             tracing::warn!(
                 "Broker {id} has a new log directory for partitions without a leader. These \
@@ -348,8 +358,9 @@ impl PendingDirectoryReports {
         }
     }
 
-    /// Checks the next batch of pending reports, and writes those that are no longer refused. A
-    /// later step finds such a report complete, and elects a leader if the partition has none.
+    /// Checks the next batch of pending directory assignments, and writes those that are no longer
+    /// refused. A later step finds the assignment in the metadata, and elects a leader if the
+    /// partition has none.
     pub(in crate::controller) fn step(
         &mut self,
         view: &View<'_>,
@@ -413,18 +424,22 @@ impl PendingDirectoryReports {
         }
         self.resume_at = reports.next().map(|(key, _)| *key);
 
-        // Steps follow each other at once until all reports have been checked without a change.
+        // Run again without delay until all pending assignments have been checked without a change.
         if !draft.is_empty() || !finished.is_empty() {
             self.checked_without_change = 0;
         }
         let is_settled = self.checked_without_change >= self.reports.len();
-        let delay_ms = if is_settled { CHECK_INTERVAL_MS } else { 0 };
+        let delay_ms = if is_settled {
+            ASSIGNMENT_RECHECK_INTERVAL_MS
+        } else {
+            0
+        };
         self.next_step_at = view.now.instant.plus_ms(delay_ms);
 
-        // A premature report can become a hold without another request from the broker, and
-        // `kraftd status` must know that at once.
+        // An assignment that was refused as premature can come to be refused as `CouldErase`
+        // without another request from the broker, and `kraftd status` must show that at once.
         for id in held_brokers {
-            self.on_replica_held(view, id);
+            self.on_replica_kept_offline(view, id);
         }
         for key in finished {
             self.reports.remove(&key);

@@ -24,7 +24,7 @@ use crate::types::{BrokerEpoch, Instant, NodeId, Uuid};
 /// For how long after its refused registration a second process counts as running, unless the
 /// session timeout is longer. It retries within half a session timeout, and exits after a minute;
 /// a supervisor may then start it again.
-const DUPLICATE_LIFETIME_MS: u64 = 30_000;
+const SECOND_PROCESS_LIFETIME_MS: u64 = 30_000;
 /// The limit on the failed directories that we remember per broker, since the broker chooses them.
 const FAILED_DIRECTORIES_MAX: usize = 1_000;
 
@@ -35,29 +35,37 @@ struct DuplicateRegistration {
     address: Option<String>,
 }
 
-/// The evidence on second processes that the controller has collected during one broker epoch.
+/// The refused duplicate registrations and the failed log directories of one broker, during one
+/// broker epoch.
 #[derive(Default)]
-struct DuplicateEvidence {
+struct SecondProcessObservations {
     /// The directories that the registered process has named as failed in its heartbeats.
     failed_directories: BTreeSet<Uuid>,
-    /// The last duplicate registration since the last heartbeat. It may come from a restart after a
-    /// crash of the registered process.
+    /// The last duplicate registration since the broker's last heartbeat. It may come from a
+    /// restart after a crash of the registered process.
     unconfirmed: Option<DuplicateRegistration>,
     /// The last duplicate registration that a heartbeat has followed, which proves that two
     /// processes ran at the same time.
     confirmed: Option<DuplicateRegistration>,
 }
 
-/// Recognizes the directory reports of a second process with the id of a running broker.
+/// Recognizes the AssignReplicasToDirs requests of a second process with the id of a running
+/// broker.
 #[derive(Default)]
 pub(super) struct SecondProcessDetector {
-    /// Has at most one entry for each registered broker.
-    evidence: BTreeMap<(NodeId, BrokerEpoch), DuplicateEvidence>,
+    /// What we know of second processes, by broker id and epoch. Each registered broker has at most
+    /// one entry.
+    evidence: BTreeMap<(NodeId, BrokerEpoch), SecondProcessObservations>,
 }
 
 impl SecondProcessDetector {
-    /// The evidence for the current epoch of `broker`. Creating it evicts that of all ended epochs.
-    fn evidence_mut(&mut self, view: &View<'_>, broker: &Broker) -> &mut DuplicateEvidence {
+    /// The duplicate registrations and failed directories of `broker` in its current epoch.
+    /// Creating this entry evicts those of all ended broker epochs.
+    fn observations_mut(
+        &mut self,
+        view: &View<'_>,
+        broker: &Broker,
+    ) -> &mut SecondProcessObservations {
         let key = (broker.id, broker.epoch);
         if !self.evidence.contains_key(&key) {
             let current_epoch = |id| view.image.broker(id).map(|registered| registered.epoch);
@@ -73,7 +81,7 @@ impl SecondProcessDetector {
         broker: &Broker,
         address: Option<String>,
     ) {
-        self.evidence_mut(view, broker).unconfirmed = Some(DuplicateRegistration {
+        self.observations_mut(view, broker).unconfirmed = Some(DuplicateRegistration {
             refused_at: view.now.instant,
             address,
         });
@@ -86,7 +94,7 @@ impl SecondProcessDetector {
         failed_directories: &[Uuid],
     ) {
         if !failed_directories.is_empty() {
-            let known = &mut self.evidence_mut(view, broker).failed_directories;
+            let known = &mut self.observations_mut(view, broker).failed_directories;
             known.extend(
                 failed_directories
                     .iter()
@@ -104,7 +112,7 @@ impl SecondProcessDetector {
 
     /// The confirmed duplicate registration for `broker`, for as long as both processes seem to
     /// run.
-    fn running_duplicate(
+    fn running_second_process(
         &self,
         view: &View<'_>,
         sessions: &Sessions,
@@ -118,13 +126,14 @@ impl SecondProcessDetector {
             .confirmed
             .as_ref()?;
 
-        let is_recent = now.since(duplicate.refused_at) <= DUPLICATE_LIFETIME_MS.max(session_ms);
+        let is_recent =
+            now.since(duplicate.refused_at) <= SECOND_PROCESS_LIFETIME_MS.max(session_ms);
         (is_recent && sessions.has_session(broker.id, broker.epoch, now, session_ms))
             .then_some(duplicate)
     }
 
-    /// Whether a report of `directory` must be refused, because the registered process of `broker`
-    /// still runs and has never named that directory.
+    /// Whether an assignment of replicas to `directory` must be refused, because the registered
+    /// process of `broker` still runs and has never named that directory.
     pub(super) fn is_foreign_directory(
         &self,
         view: &View<'_>,
@@ -139,7 +148,9 @@ impl SecondProcessDetector {
             return false;
         }
 
-        let is_confirmed = self.running_duplicate(view, sessions, broker).is_some();
+        let is_confirmed = self
+            .running_second_process(view, sessions, broker)
+            .is_some();
         let is_running = is_confirmed || has_missed_no_heartbeat(view, sessions, broker);
         is_running && SafeguardPolicy::of(view).holds_replaced_disks()
     }
@@ -152,7 +163,7 @@ impl SecondProcessDetector {
     ) -> impl Iterator<Item = (NodeId, String)> {
         view.image.brokers().values().filter_map(move |broker| {
             let address = self
-                .running_duplicate(view, sessions, broker)?
+                .running_second_process(view, sessions, broker)?
                 .address
                 .clone();
             Some((broker.id, address.unwrap_or_default()))

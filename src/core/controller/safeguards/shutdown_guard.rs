@@ -31,9 +31,10 @@ pub(in crate::controller) enum ShutdownDecision {
 
 /// A partition that a broker's shutdown would harm, unless other replicas rejoin its ISR first.
 #[derive(Clone, Debug)]
-struct BlockingPartition {
+struct ShutdownBlockingPartition {
     key: PartitionKey,
-    /// Where the scan found the partition. The search for the next blocker starts there.
+    /// The position of the partition in the scan of the broker's ISRs. The search for the next
+    /// partition that blocks the shutdown starts there.
     position: ScanPosition,
     awaited_brokers: Vec<i32>,
     /// The partition's name and what would happen to it, as a clause for log messages.
@@ -46,7 +47,7 @@ struct BlockingPartition {
 struct DelayedShutdown {
     broker_epoch: BrokerEpoch,
     since: Instant,
-    blocker: BlockingPartition,
+    blocker: ShutdownBlockingPartition,
 }
 
 impl DelayedShutdown {
@@ -76,7 +77,8 @@ impl ShutdownGuard {
             .map(|(id, delay)| (*id, delay.blocker.message.clone()))
     }
 
-    /// Ends any delay of broker `id`, because its heartbeat does not ask for a shutdown.
+    /// Forgets any delayed shutdown of broker `id`, because its heartbeat does not ask for a
+    /// shutdown.
     pub(super) fn on_shutdown_not_wanted(&mut self, id: NodeId) {
         self.delayed.remove(&id);
     }
@@ -105,7 +107,7 @@ impl ShutdownGuard {
         let forecast = ShutdownForecast::new(view, sessions, diagnoses, self, id);
         let blocker = match forecast.impact_on_cluster(id, previous_blocker, limit_ms) {
             ShutdownImpact::Blocked(blocker) => blocker,
-            ShutdownImpact::NoAvoidableHarm => return ShutdownDecision::Proceed,
+            ShutdownImpact::NoAvoidableOutage => return ShutdownDecision::Proceed,
             ShutdownImpact::Deadlocked { harm } => {
                 tracing::warn!(
                     "Released broker {id}, which waits in a circle with other brokers, although \
@@ -141,16 +143,18 @@ impl ShutdownGuard {
 
 /// Whether delaying a broker's shutdown can prevent harm to a partition.
 enum ShutdownImpact {
-    NoAvoidableHarm,
-    /// Waiting cannot prevent this harm, because delayed brokers wait for each other.
+    NoAvoidableOutage,
+    /// Delaying the shutdown cannot prevent the outage, because delayed brokers wait for each
+    /// other.
     Deadlocked {
         harm: String,
     },
-    Blocked(BlockingPartition),
+    Blocked(ShutdownBlockingPartition),
 }
 
-/// What a broker's shutdown would do to one partition, and who can prevent that.
-struct AvoidableHarm {
+/// The outage that a broker's shutdown would cause in one partition, and the brokers whose return
+/// to the ISR can prevent it.
+struct AvoidableOutage {
     outcome: Outcome,
     /// The brokers whose replicas can rejoin the ISR, and so prevent the outcome.
     awaited_brokers: Vec<i32>,
@@ -168,8 +172,8 @@ struct ShutdownForecast<'a> {
 }
 
 impl<'a> ShutdownForecast<'a> {
-    /// Prepares a forecast during a heartbeat of `sender`. That broker counts as available, because
-    /// `sessions` does not reflect its heartbeat yet.
+    /// Prepares to predict the effect of a shutdown during a heartbeat of `sender`. That broker
+    /// counts as available, because `sessions` does not reflect its heartbeat yet.
     fn new(
         view: &View<'a>,
         sessions: &Sessions,
@@ -206,11 +210,11 @@ impl<'a> ShutdownForecast<'a> {
     fn impact_on_cluster(
         &self,
         id: NodeId,
-        previous: Option<&BlockingPartition>,
+        previous: Option<&ShutdownBlockingPartition>,
         limit_ms: u64,
     ) -> ShutdownImpact {
         let image = self.rules.image;
-        let mut impact = ShutdownImpact::NoAvoidableHarm;
+        let mut impact = ShutdownImpact::NoAvoidableOutage;
 
         if let Some(previous) = previous
             && let Some(found) = image.find(previous.key)
@@ -226,7 +230,7 @@ impl<'a> ShutdownForecast<'a> {
             .unwrap_or_default();
         for (position, found) in image.partitions_with_isr_member_around(id, from) {
             match self.impact_on_partition(id, position, found, limit_ms) {
-                ShutdownImpact::NoAvoidableHarm => {}
+                ShutdownImpact::NoAvoidableOutage => {}
                 deadlock @ ShutdownImpact::Deadlocked { .. } => impact = deadlock,
                 blocked @ ShutdownImpact::Blocked(_) => return blocked,
             }
@@ -241,12 +245,12 @@ impl<'a> ShutdownForecast<'a> {
         found: FoundPartition<'_>,
         limit_ms: u64,
     ) -> ShutdownImpact {
-        let Some(AvoidableHarm {
+        let Some(AvoidableOutage {
             outcome,
             mut awaited_brokers,
-        }) = self.avoidable_harm(id.0, found)
+        }) = self.avoidable_outage(id.0, found)
         else {
-            return ShutdownImpact::NoAvoidableHarm;
+            return ShutdownImpact::NoAvoidableOutage;
         };
         let harm = format!("{}-{} {}", found.topic.name(), found.index, outcome.words());
 
@@ -256,7 +260,7 @@ impl<'a> ShutdownForecast<'a> {
             return ShutdownImpact::Deadlocked { harm };
         }
 
-        ShutdownImpact::Blocked(BlockingPartition {
+        ShutdownImpact::Blocked(ShutdownBlockingPartition {
             key: found.key(),
             position,
             message: format!(
@@ -272,7 +276,7 @@ impl<'a> ShutdownForecast<'a> {
 
     /// The harm that stopping broker `id` now would do to the partition, if the return of other
     /// replicas to the ISR can prevent it.
-    fn avoidable_harm(&self, id: i32, found: FoundPartition<'_>) -> Option<AvoidableHarm> {
+    fn avoidable_outage(&self, id: i32, found: FoundPartition<'_>) -> Option<AvoidableOutage> {
         let image = self.rules.image;
         let partition = found.state;
         let replica_count = partition.replicas().len();
@@ -287,7 +291,8 @@ impl<'a> ShutdownForecast<'a> {
             return None;
         }
 
-        // Most partitions keep enough ISR members under any successor, and need no full forecast.
+        // Most partitions keep `min.insync.replicas` under any new leader, so their election need
+        // not be simulated.
         let config = found.topic.config();
         let min_isr = self.min_isr_defaults.with_config(config);
         let mut remaining = available.filter(|member| **member != id);
@@ -319,7 +324,7 @@ impl<'a> ShutdownForecast<'a> {
         if awaited_brokers.is_empty() {
             return None;
         }
-        Some(AvoidableHarm {
+        Some(AvoidableOutage {
             outcome: effect.outcome?,
             awaited_brokers,
         })
@@ -342,7 +347,7 @@ impl<'a> ShutdownForecast<'a> {
             .delayed
             .get(&NodeId(id))
             .and_then(|delay| self.rules.image.find(delay.blocker.key))
-            .and_then(|found| self.avoidable_harm(id, found));
+            .and_then(|found| self.avoidable_outage(id, found));
         let Some(own_harm) = own_harm else {
             return true;
         };

@@ -10,11 +10,12 @@ pub(super) const UNREACHABLE_MS: u64 = 20_000;
 /// answer of a restarted broker is worth waiting for.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct UnfencedPeriod {
-    /// When the period began; `None` if an earlier controller unfenced the broker.
+    /// When the broker was last unfenced; `None` if an earlier controller unfenced it.
     pub unfenced_at: Option<Instant>,
     /// The last broker epoch in which the broker answered a query, even with a refusal.
     answered_in_epoch: Option<BrokerEpoch>,
-    /// The broker's process has never answered, although it sent heartbeats while queries failed.
+    /// The broker's process has never answered a log query, although it sent heartbeats while the
+    /// queries failed.
     pub is_unresponsive: bool,
     /// The broker was unresponsive in its previous unfenced period, and has not answered since.
     pub was_unresponsive: bool,

@@ -8,7 +8,7 @@ use crate::image::Image;
 use crate::types::{Instant, NodeId};
 
 /// The interval between two checks of the ISRs while any broker is catching up.
-const CHECK_INTERVAL_MS: u64 = 1_000;
+const ISR_CHECK_INTERVAL_MS: u64 = 1_000;
 
 /// Tracks the brokers that get no leaders back yet, because their replicas are catching up.
 #[derive(Debug, Default)]
@@ -18,32 +18,33 @@ pub(in crate::controller) struct CatchUpTracker {
 }
 
 impl CatchUpTracker {
-    /// Counts a newly unfenced broker as catching up, until a check finds otherwise.
+    /// Counts a newly unfenced broker as catching up, until a check of the ISRs finds it in sync.
     pub(in crate::controller) fn on_unfenced(&mut self, view: &View<'_>, id: NodeId) {
         if view.settings.wait_for_sync.is_some() {
             self.catching_up_since.insert(id.0, view.now.instant);
         }
     }
 
-    /// When [`Self::refresh`] must run next.
+    /// When [`Self::update_catching_up_brokers`] must run next.
     pub(in crate::controller) fn due(&self) -> Instant {
         if self.catching_up_since.is_empty() {
             Instant::NEVER
         } else {
-            self.checked_at.plus_ms(CHECK_INTERVAL_MS)
+            self.checked_at.plus_ms(ISR_CHECK_INTERVAL_MS)
         }
     }
 
-    /// Whether broker `id` lagged at the last check, and its wait has not timed out.
+    /// Whether broker `id` lagged at the last check of the ISRs, and the `wait-for-sync` timeout
+    /// has not expired for it.
     pub(super) fn is_catching_up(&self, view: &View<'_>, id: i32) -> bool {
         self.catching_up_since
             .get(&id)
-            .is_some_and(|since| !has_timed_out(view, *since, view.now.instant))
+            .is_some_and(|since| !has_catch_up_timed_out(view, *since, view.now.instant))
     }
 
     /// Recomputes from the ISRs which brokers are catching up. Returns whether an active broker has
     /// caught up or timed out since the last check, and so may get its leaders back.
-    pub(in crate::controller) fn refresh(&mut self, view: &View<'_>) -> bool {
+    pub(in crate::controller) fn update_catching_up_brokers(&mut self, view: &View<'_>) -> bool {
         let Some((tolerated_percent, _)) = view.settings.wait_for_sync else {
             return false;
         };
@@ -59,7 +60,7 @@ impl CatchUpTracker {
         let previous_check = std::mem::replace(&mut self.checked_at, now);
         previous.into_iter().any(|(id, since)| {
             view.image.is_active(id)
-                && !has_timed_out(view, since, previous_check)
+                && !has_catch_up_timed_out(view, since, previous_check)
                 && !self.is_catching_up(view, id)
         })
     }
@@ -95,8 +96,9 @@ fn lagging_brokers(image: &Image, tolerated_percent: u64) -> impl Iterator<Item 
     lagging_counts.into_keys()
 }
 
-/// Whether a wait that began at `since` has exceeded its timeout by `now`. A timeout of 0 is none.
-fn has_timed_out(view: &View<'_>, since: Instant, now: Instant) -> bool {
+/// Whether a broker that has been catching up `since` then has reached the `wait-for-sync` timeout
+/// by `now`. A timeout of 0 never expires.
+fn has_catch_up_timed_out(view: &View<'_>, since: Instant, now: Instant) -> bool {
     view.settings
         .wait_for_sync
         .is_some_and(|(_, timeout_ms)| timeout_ms > 0 && now.since(since) >= timeout_ms)

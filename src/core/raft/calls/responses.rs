@@ -182,7 +182,7 @@ impl Raft {
             ) => self.on_update_voter_response(call, &response, step),
             (_, outcome) => {
                 if let Some(mut follower) = self.as_follower() {
-                    follower.on_entry_call_ended(call, outcome, step);
+                    follower.on_voter_entry_request_ended(call, outcome, step);
                 }
             }
         }

@@ -1,4 +1,8 @@
 //! How a node requests and counts pre-votes (KIP-996) and votes (KIP-595).
+//!
+//! kraftd adds one thing to the counting: a node that could win only with the votes of unreachable
+//! voters does not wait for its election timeout, but tries again after a short backoff. That only
+//! changes the timing.
 
 use super::vote::VoteTally;
 use crate::raft::calls::{Call, CallKind};
@@ -111,8 +115,8 @@ impl Raft {
             return;
         }
 
-        // A resigned leader cannot be followed again. The voters that have rejected the pre-vote
-        // probably have not received its EndQuorumEpoch yet, so this node repeats its request.
+        // If the leader has resigned, the voters that have rejected the pre-vote probably have not
+        // received its EndQuorumEpoch yet. So this node keeps asking until its election timeout.
         let is_rejected = self.voters.lacks_majority_without(&votes.rejected);
         if is_rejected && !prospective.has_leader_resigned {
             self.give_up_pre_vote(step);
@@ -142,6 +146,7 @@ impl Raft {
     }
 
     /// Whether some voter has rejected this node, and it cannot win without the unreachable voters.
+    /// kraftd then gives up early, where Kafka waits for the election timeout.
     fn needs_unreachable_voters(&self, votes: &VoteTally) -> bool {
         let missing = [&votes.rejected[..], &votes.unreachable].concat();
         !votes.rejected.is_empty() && self.voters.lacks_majority_without(&missing)

@@ -7,21 +7,23 @@ use crate::raft::transition::Transition;
 use crate::types::Instant;
 
 impl Raft {
-    /// Whether this node may start an election and become the leader. An observer may not.
+    /// Whether this node may start an election and become the leader. KRaft allows that to the
+    /// voters. kraftd also allows it to a voter whose removal may be uncommitted, and the
+    /// extensions can forbid it.
     pub(in crate::raft) fn is_eligible(&self) -> bool {
         let state = self.state();
-        (state.is_voter() || self.is_local_removal_uncommitted())
+        (state.is_voter() || self.was_voter_before_uncommitted_change())
             && !self.is_stopping()
             && self.epoch.has_next()
             && self.extensions.may_lead(state)
     }
 
-    /// Whether the newest voter set has removed this node, and may be uncommitted.
+    /// Whether the newest voter set may be uncommitted, and this node was a voter before it.
     ///
-    /// This node may be the only one with that record. If it did not start elections, no node could
-    /// win one: the others need its vote, and their logs are shorter. A quorum of Java controllers
-    /// is stuck in that case.
-    fn is_local_removal_uncommitted(&self) -> bool {
+    /// If that change has removed this node, it may be the only node with that record. If it did
+    /// not start elections, no node could win one: the others need its vote, and their logs are
+    /// shorter. A quorum of Java controllers is stuck in that case.
+    fn was_voter_before_uncommitted_change(&self) -> bool {
         let Some(changed_at) = self.voters.changed_at() else {
             return false;
         };
@@ -76,8 +78,9 @@ impl Raft {
         }
     }
 
-    /// A candidate whose election has timed out becomes prospective again (KIP-996), unless it only
-    /// waits for slow voters.
+    /// A candidate whose election has timed out becomes prospective again (KIP-996). kraftd departs
+    /// from that while no voter has rejected the candidate: it then stays a candidate for up to 15
+    /// election timeouts, because the voters may have slow disks (`extensions/pacing.rs`).
     fn on_candidate_timeout(&mut self, step: &mut Step) {
         let now = step.now.instant;
         if self.extensions.extends_candidacy(self.state(), now)

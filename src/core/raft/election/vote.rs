@@ -22,8 +22,8 @@ pub(in crate::raft) enum VoteState {
     Leader,
 }
 
-/// Whether standard KRaft grants the vote or pre-vote. `is_log_up_to_date` says that the
-/// candidate's log is not behind the voter's log.
+/// Whether a node in this `state` grants the vote or pre-vote, by the rules of KIP-595 and KIP-996.
+/// `is_log_up_to_date` says that the candidate's log is not behind the voter's log.
 pub(super) fn is_granted(
     state: VoteState,
     is_pre_vote: bool,

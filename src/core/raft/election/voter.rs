@@ -53,24 +53,26 @@ impl Raft {
         // A leader must have all committed records. So the candidate's log must end in a later
         // epoch than the local log, or in the same epoch and at no lower offset.
         let is_log_up_to_date = request.log_position() >= self.log.position();
-        let (extensions, state, _) = self.lend();
+        let (extensions, state, _) = self.lend_extensions();
         extensions.on_vote_request(state, request, is_log_up_to_date, now);
 
-        let is_granted_by_kraft = vote::is_granted(
-            self.vote_state(now),
+        let passes_vote_rule = vote::is_granted(
+            self.vote_state_with_failure_evidence(now),
             request.pre_vote,
             request.candidate,
             is_log_up_to_date,
         );
-        // After a restart, a vote for another node with the local id would look like a vote for
-        // this node, which could then lead the epoch without a majority.
+
+        // kraftd adds two vetoes: those of the extensions, and one for another node with the local
+        // id. After a restart, a vote for that node would look like a vote for this node, which
+        // could then lead the epoch without a majority.
         let has_local_id = request.candidate.id == self.config.node.id;
-        let is_granted = is_granted_by_kraft
+        let is_granted = passes_vote_rule
             && !has_local_id
             && self.extensions.permits_vote(self.state(), request, now);
 
-        // A pre-vote promises nothing, so it is not recorded. It only changes the order in which
-        // the followers start their elections.
+        // A pre-vote promises nothing, so it is not recorded. Only kraftd's fast failover uses it,
+        // to change the order in which the followers start their elections.
         if request.pre_vote {
             if let Some(mut follower) = self.as_follower() {
                 if !is_log_up_to_date {
@@ -86,16 +88,21 @@ impl Raft {
         Ok(is_granted)
     }
 
-    /// The state of this node as the rule in `vote.rs` sees it.
-    fn vote_state(&self, now: Instant) -> VoteState {
-        match self.role.vote_state() {
-            VoteState::Follower { .. } if self.extensions.doubts_leader(self.state(), now) => {
-                VoteState::Follower {
-                    has_live_leader: false,
-                }
-            }
-            state => state,
+    /// The state from which this node decides on a vote or pre-vote.
+    ///
+    /// In KIP-996, a follower that has fetched from its leader rejects pre-votes until its own
+    /// fetch timeout expires. kraftd departs from that: a follower also grants them if it has other
+    /// evidence that the leader has failed. Without that, no fast failover could find a majority.
+    fn vote_state_with_failure_evidence(&self, now: Instant) -> VoteState {
+        if let Role::Follower(follower) = &self.role
+            && (follower.suspects_leader_failure()
+                || self.extensions.doubts_leader(self.state(), now))
+        {
+            return VoteState::Follower {
+                has_live_leader: false,
+            };
         }
+        self.role.vote_state()
     }
 
     /// Records the vote in the role, and restarts the election timeout to give the candidate time.

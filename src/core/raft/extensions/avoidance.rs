@@ -67,8 +67,8 @@ impl LeaderAvoidance {
         self.is_enabled && now >= self.next_handover_at
     }
 
-    /// Decides whether this node, which could become a candidate now, lets the other voters go
-    /// first. The first such decision after a commit starts the delay.
+    /// Decides whether this node postpones its candidacy, so that another voter can win. The wait
+    /// starts at the first postponement since the high watermark last advanced.
     pub(super) fn decide_to_delay_candidacy(
         &mut self,
         state: ProtocolState<'_>,
@@ -80,7 +80,7 @@ impl LeaderAvoidance {
 
         if self.candidacy_delay.is_none() {
             tracing::info!("This node avoids leading, and leaves the election to the other voters");
-            self.start_delay(state.config, now);
+            self.start_candidacy_delay(state.config, now);
         }
         self.candidacy_delay != Some(CandidacyDelay::Expired)
     }
@@ -95,7 +95,7 @@ impl LeaderAvoidance {
             .any(|id| Some(id) != lost_leader && !self.voters_behind.contains(&id))
     }
 
-    fn start_delay(&mut self, config: &RaftConfig, now: Instant) {
+    fn start_candidacy_delay(&mut self, config: &RaftConfig, now: Instant) {
         let delay_ms =
             config.fetch_timeout_ms + DELAY_ELECTION_TIMEOUTS * config.election_timeout_ms;
         self.candidacy_delay = Some(CandidacyDelay::Until(now.plus_ms(delay_ms)));
@@ -103,8 +103,8 @@ impl LeaderAvoidance {
 
     /// This leader resigns in favour of another voter. It lets that voter win, and backs off in
     /// case that fails.
-    pub(super) fn on_handover(&mut self, config: &RaftConfig, now: Instant) {
-        self.start_delay(config, now);
+    pub(super) fn on_resigned_for_successor(&mut self, config: &RaftConfig, now: Instant) {
+        self.start_candidacy_delay(config, now);
 
         self.handovers += 1;
         let backoff_ms = config.fetch_timeout_ms << self.handovers.min(BACKOFF_DOUBLINGS_MAX);

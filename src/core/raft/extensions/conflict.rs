@@ -74,7 +74,8 @@ pub(super) struct ConflictDetector {
     brokers_with_replicas: Option<Vec<Registration>>,
     /// The other voters that were halted by a conflict when they last responded.
     halted_voters: Vec<NodeId>,
-    /// Since when this process has been trying to decide which voters must halt.
+    /// Since when this process has known of conflicting logs, without knowing whether only this
+    /// voter or the whole quorum must halt.
     scope_undecided_since: Option<Instant>,
 }
 
@@ -120,17 +121,18 @@ impl ConflictDetector {
         self.conflict.is_some_and(HistoryConflict::is_unresolved)
     }
 
-    /// Whether the decision about the scope of the halt waits for the state machine's brokers.
+    /// Whether this node needs the brokers that have replicas in its log, to decide whether the
+    /// whole quorum must halt.
     pub(super) fn needs_brokers_with_replicas(&self) -> bool {
-        self.is_scope_undecided() && self.brokers_with_replicas.is_none()
+        self.is_halt_scope_undecided() && self.brokers_with_replicas.is_none()
     }
 
-    fn is_scope_undecided(&self) -> bool {
+    fn is_halt_scope_undecided(&self) -> bool {
         self.conflict
             .is_some_and(|conflict| conflict.halt_scope == HaltScope::Undecided)
     }
 
-    pub(super) fn on_brokers_with_replicas(&mut self, brokers: Vec<Registration>) {
+    pub(super) fn set_brokers_with_replicas(&mut self, brokers: Vec<Registration>) {
         self.brokers_with_replicas = Some(brokers);
     }
 
@@ -267,15 +269,15 @@ impl ConflictDetector {
         ConflictAction::Halt
     }
 
-    /// Decides which voters must halt, once there is enough evidence (step 3). `leader_brokers` are
+    /// Decides whether only this voter or the whole quorum must halt (step 3). `leader_brokers` are
     /// the brokers of the other history, if its active controller has just reported them.
-    pub(super) fn decide_scope(
+    pub(super) fn decide_halt_scope(
         &mut self,
         state: ProtocolState<'_>,
         leader_brokers: Option<&[Member]>,
         step: &mut Step,
     ) {
-        if !self.is_scope_undecided() {
+        if !self.is_halt_scope_undecided() {
             return;
         }
 
@@ -294,10 +296,10 @@ impl ConflictDetector {
             HaltScope::Undecided => HaltScope::Quorum,
             decided => decided,
         };
-        self.set_scope(scope, "this node has compared the brokers of both", step);
+        self.set_halt_scope(scope, "this node has compared the brokers of both", step);
     }
 
-    fn set_scope(&mut self, scope: HaltScope, why: &str, step: &mut Step) {
+    fn set_halt_scope(&mut self, scope: HaltScope, why: &str, step: &mut Step) {
         if let Some(conflict) = &mut self.conflict {
             conflict.halt_scope = scope;
         }
@@ -326,11 +328,12 @@ impl ConflictDetector {
         let all_halted = [&self.halted_voters[..], &[state.local_id()]].concat();
         if has_narrower_scope && state.voters.lacks_majority_without(&all_halted) {
             let why = "too few voters are left for a majority";
-            self.set_scope(HaltScope::Quorum, why, step);
+            self.set_halt_scope(HaltScope::Quorum, why, step);
         }
     }
 
-    /// Adopts the conflict in another voter's status, if it halts the whole quorum (step 3).
+    /// Halts this node too, if another voter reports conflicting logs for which the whole quorum
+    /// must halt (step 3).
     pub(super) fn adopt_conflict(
         &mut self,
         state: ProtocolState<'_>,
@@ -361,8 +364,8 @@ impl ConflictDetector {
         self.record_conflict(adopted, &format!("voter {} has the proof", status.key.id))
     }
 
-    /// Records that this node has the history of the voter with this status, if that voter is one
-    /// of the conflict's two sides (step 4).
+    /// Records that this node's log has the same history as that of the reporting voter, if that
+    /// voter has one of the two conflicting logs (step 4).
     pub(super) fn compare_history(
         &mut self,
         state: ProtocolState<'_>,
@@ -390,7 +393,8 @@ impl ConflictDetector {
         }
     }
 
-    /// Asks each other voter for its status. These are the only requests of a halted node.
+    /// Asks each other voter whether it knows of conflicting logs. These are the only requests of a
+    /// halted node.
     pub(super) fn send_queries(
         &self,
         state: ProtocolState<'_>,
@@ -411,7 +415,7 @@ impl ConflictDetector {
     }
 
     /// A halted node waits a moment before its next query to `peer`, which has just responded.
-    pub(super) fn pace_queries(&self, calls: &mut Calls, peer: PeerName, now: Instant) {
+    pub(super) fn delay_next_query(&self, calls: &mut Calls, peer: PeerName, now: Instant) {
         if self.is_halted() {
             calls.back_off(peer, now, QUERY_INTERVAL_MS);
         }

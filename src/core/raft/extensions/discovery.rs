@@ -162,7 +162,7 @@ impl QuorumDiscovery {
             && is_unrelated_quorum(state, loss, response.hint.epoch)
         {
             let led_epoch = other_leader.map(|_| response.hint.epoch);
-            self.stop_if_unused(state, member, led_epoch, step);
+            self.stop_if_without_topics(state, member, led_epoch, step);
         }
     }
 
@@ -191,13 +191,13 @@ impl QuorumDiscovery {
         }
 
         let led_epoch = parties.is_from_leader.then_some(parties.epoch);
-        self.stop_if_unused(state, parties.sender, led_epoch, step);
+        self.stop_if_without_topics(state, parties.sender, led_epoch, step);
         Some(Response::busy(request))
     }
 
     /// Stops the process of a node without topics, because `member` belongs to another quorum.
     /// `led_epoch` is an epoch in which that quorum has a leader.
-    fn stop_if_unused(
+    fn stop_if_without_topics(
         &self,
         state: ProtocolState<'_>,
         member: NodeId,

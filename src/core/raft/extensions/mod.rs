@@ -253,7 +253,9 @@ impl Extensions {
             Input::PreferLeading(is_enabled) => self.preference.set_enabled(is_enabled),
             Input::CaughtUp => self.preference.on_caught_up(),
             Input::HasTopics => self.discovery.on_topics_found(),
-            Input::BrokersWithReplicas(brokers) => self.conflicts.on_brokers_with_replicas(brokers),
+            Input::BrokersWithReplicas(brokers) => {
+                self.conflicts.set_brokers_with_replicas(brokers)
+            }
             _ => {}
         }
     }

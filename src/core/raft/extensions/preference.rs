@@ -46,7 +46,7 @@ pub(super) struct LeaderPreference {
     /// Whether the state machine has applied all committed records, so that it could lead at once.
     has_caught_up: bool,
     /// Since when every response of the current leader has found this node ready to take over.
-    ready_since: Option<ReadySince>,
+    ready_since: Option<TakeoverReadiness>,
     takeover: Option<Takeover>,
     /// How many takeovers have disturbed other nodes since this node's last lasting leadership.
     attempts: u32,
@@ -60,7 +60,7 @@ pub(super) struct LeaderPreference {
 
 /// The start of a period in which this node was always ready to replace the leader of `epoch`.
 #[derive(Clone, Copy, Debug)]
-struct ReadySince {
+struct TakeoverReadiness {
     epoch: Epoch,
     time: Instant,
 }
@@ -180,13 +180,14 @@ impl LeaderPreference {
         use TakeoverStage::{AwaitingLeaderConnection, DetachingFollowers, LastFetch, Polling};
 
         let now = step.now.instant;
-        let is_ready =
-            self.is_enabled && conditions.is_healthy_voter && self.is_ready(state, response);
+        let is_ready = self.is_enabled
+            && conditions.is_healthy_voter
+            && self.is_ready_to_take_over(state, response);
         let ready_since = match self.ready_since {
             Some(since) if since.epoch == state.epoch => since.time,
             _ => now,
         };
-        self.ready_since = is_ready.then_some(ReadySince {
+        self.ready_since = is_ready.then_some(TakeoverReadiness {
             epoch: state.epoch,
             time: ready_since,
         });
@@ -194,7 +195,7 @@ impl LeaderPreference {
         let Some(takeover) = &self.takeover else {
             let is_steady = is_ready && now.since(ready_since) >= state.config.election_timeout_ms;
             if is_steady && now >= self.backoff_until {
-                self.begin_stage(Polling, state, calls, step);
+                self.begin_takeover_stage(Polling, state, calls, step);
             }
             return TakeoverAction::None;
         };
@@ -212,7 +213,7 @@ impl LeaderPreference {
             }
             Polling if has_support && has_leader_connected => Some(DetachingFollowers),
             Polling if has_support => Some(AwaitingLeaderConnection),
-            // The first poll is outdated by now.
+            // The followers were polled before the wait for the leader, so they are polled again.
             AwaitingLeaderConnection if has_leader_connected => Some(Polling),
             DetachingFollowers if has_support => Some(LastFetch),
             LastFetch => {
@@ -222,13 +223,13 @@ impl LeaderPreference {
             Polling | AwaitingLeaderConnection | DetachingFollowers => None,
         };
         if let Some(stage) = next_stage {
-            self.begin_stage(stage, state, calls, step);
+            self.begin_takeover_stage(stage, state, calls, step);
         }
         TakeoverAction::None
     }
 
     /// Whether this follower could lead at once, and the leader that has sent `response` lets it.
-    fn is_ready(&self, state: ProtocolState<'_>, response: &FetchResponse) -> bool {
+    fn is_ready_to_take_over(&self, state: ProtocolState<'_>, response: &FetchResponse) -> bool {
         let Role::Follower(follower) = state.role else {
             return false;
         };
@@ -246,7 +247,7 @@ impl LeaderPreference {
             && follower.leader_liveness == LeaderLiveness::Alive
     }
 
-    fn begin_stage(
+    fn begin_takeover_stage(
         &mut self,
         stage: TakeoverStage,
         state: ProtocolState<'_>,
@@ -269,17 +270,23 @@ impl LeaderPreference {
 
         match (stage, previous) {
             (TakeoverStage::Polling, _) => {
-                self.send_polls(state.epoch, &state.voters.ids(), state, calls, step);
+                self.send_takeover_polls(state.epoch, &state.voters.ids(), state, calls, step);
             }
             (TakeoverStage::DetachingFollowers, Some(previous)) => {
-                self.send_polls(state.epoch.next(), &previous.supporters, state, calls, step);
+                self.send_takeover_polls(
+                    state.epoch.next(),
+                    &previous.supporters,
+                    state,
+                    calls,
+                    step,
+                );
             }
             _ => {}
         }
     }
 
     /// Sends a poll with `epoch` to each of the `receivers`, except the leader.
-    fn send_polls(
+    fn send_takeover_polls(
         &self,
         epoch: Epoch,
         receivers: &[NodeId],
@@ -311,7 +318,7 @@ impl LeaderPreference {
     /// Counts a follower as a supporter if its response to a poll shows that it could vote.
     ///
     /// This node does not adopt the epoch of the response, because it must keep fetching.
-    pub(super) fn on_poll_response(
+    pub(super) fn on_takeover_poll_response(
         &mut self,
         state: ProtocolState<'_>,
         call: Call,
@@ -322,7 +329,8 @@ impl LeaderPreference {
         };
         let is_of_current_stage = call.kind == CallKind::TakeoverPoll(takeover.deadline);
 
-        // After the first poll the voter still follows the leader; after the second it is detached.
+        // The first poll carries the current epoch, so the voter still follows the leader. The
+        // second one carries the next epoch, so the voter has become unattached.
         let hint = &response.hint;
         let is_in_expected_epoch = match takeover.stage {
             TakeoverStage::Polling => hint.epoch == takeover.epoch && hint.leader == state.leader(),
@@ -342,7 +350,11 @@ impl LeaderPreference {
     }
 
     /// Ends a takeover whose stage has timed out, or whose leader is gone.
-    pub(super) fn advance(&mut self, state: ProtocolState<'_>, now: Instant) -> TakeoverAction {
+    pub(super) fn advance_takeover(
+        &mut self,
+        state: ProtocolState<'_>,
+        now: Instant,
+    ) -> TakeoverAction {
         self.measure_leadership(state, now);
 
         let Some(takeover) = &self.takeover else {
@@ -400,7 +412,7 @@ impl LeaderPreference {
     fn end_takeover(&mut self, config: &RaftConfig, now: Instant) {
         self.ready_since = None;
 
-        // The first poll has disturbed no node, so it does not count as an attempt.
+        // A poll in the current epoch disturbs no node, so it does not count as an attempt.
         let takeover = self.takeover.take();
         if takeover.is_some_and(|takeover| takeover.stage != TakeoverStage::Polling) {
             self.attempts = (self.attempts + 1).min(BACKOFF_DOUBLINGS_MAX);

@@ -37,7 +37,7 @@ const WARNING_INTERVAL_MS: u64 = 5_000;
 /// What a voter on a newly restored directory has learned about the other voters.
 #[derive(Debug, Default)]
 pub(super) struct RestoreCheck {
-    /// The result of each voter's last response.
+    /// How each other voter's log relates to this node's restore, according to its last response.
     voters: BTreeMap<NodeId, RestoreMatch>,
     /// When this node last warned that it waits; at first, when it began to wait.
     warned_at: Option<Instant>,
@@ -62,7 +62,8 @@ impl RestoreCheck {
         (boot.is_unused && has_other_voters).then(Self::default)
     }
 
-    /// Asks each other voter for its status, and warns if the wait lasts.
+    /// Asks each other voter for the state of its log, and warns if no majority with the same
+    /// restore appears for long.
     pub(super) fn send_queries(
         &mut self,
         state: ProtocolState<'_>,

@@ -259,8 +259,8 @@ impl FollowerContext<'_> {
         }
     }
 
-    /// An earlier successor of the resigned leader lacks records that this follower has. So this
-    /// follower ends its backoff, and starts its own election now.
+    /// A voter with a shorter log has requested a pre-vote. If the leader has resigned, that voter
+    /// may not be able to win, so this follower ends its backoff, and starts its own election now.
     pub(in crate::raft) fn skip_successor_backoff(&mut self, now: Instant) {
         if self.state.leader_liveness == LeaderLiveness::Resigned {
             self.state.deadline = self.state.deadline.min(now);

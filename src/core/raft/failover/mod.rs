@@ -3,10 +3,11 @@
 //! A follower starts early if its leader refuses connections (`lost_leader.rs`), or if the response
 //! to its fetch is late (`silent_leader.rs`).
 //!
-//! This is safe because it only changes *when* a follower requests pre-votes. The election that
-//! follows is a standard one, and Raft's safety does not depend on timing. It does not depose a
-//! working leader either: the voters that still get responses reject the pre-vote (KIP-996). If a
-//! voter does not support the pre-vote (Kafka 3.9), only the fetch timeout starts elections.
+//! This is safe because it only changes *when* a follower requests and grants pre-votes. The
+//! election that follows is a standard one, and Raft's safety depends neither on timing nor on
+//! pre-votes. A working leader keeps its role as long as a majority gets its responses in time,
+//! because those voters reject the pre-vote (KIP-996). If a voter does not support the pre-vote
+//! (Kafka 3.9), only the fetch timeout starts elections.
 //!
 //! Unlike the types in `extensions/`, fast failover keeps its state in the roles, because each role
 //! change resets it.

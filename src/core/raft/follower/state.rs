@@ -103,7 +103,7 @@ pub(super) enum DownloadStage {
     DiskFull(Option<Instant>),
 }
 
-/// The state of a snapshot download, for the log and for health checks.
+/// The progress of a snapshot download, for log messages and health checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DownloadProgress {
     /// `bytes` have arrived. The `size` of the whole file is known after the first response.

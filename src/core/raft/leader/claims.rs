@@ -26,7 +26,7 @@ const WARNING_INTERVAL_MS: u64 = 10_000;
 
 /// The claim of a fetching process, with its directory id, to be a certain static voter.
 #[derive(Clone, Debug, Default)]
-pub(super) struct DirectoryClaim {
+pub(super) struct StaticVoterClaim {
     /// The directory id in the last fetch with the voter's node id.
     pub(super) directory: Uuid,
     /// Since when all those fetches have had `directory`.
@@ -48,7 +48,7 @@ pub(super) struct DirectoryClaim {
     warned_at: Option<Instant>,
 }
 
-impl DirectoryClaim {
+impl StaticVoterClaim {
     pub(super) fn new(directory: Uuid, now: Instant) -> Self {
         Self {
             directory,
@@ -67,8 +67,8 @@ impl DirectoryClaim {
         now < self.shared_until
     }
 
-    /// A fetch with the voter's node id has come from `directory`. A new directory id needs a new
-    /// confirmation.
+    /// Records a fetch with the voter's node id from `directory`. If the directory id has changed,
+    /// the controller at the voter's address must confirm again that it is its own.
     pub(super) fn on_fetch(&mut self, directory: Uuid, now: Instant) {
         if directory != self.directory {
             if self.previous_directory.is_some() && now.since(self.since) < ALTERNATION_MS {
@@ -114,11 +114,11 @@ impl DirectoryClaim {
 
 /// What the leader knows about the processes that fetch as the static voters.
 #[derive(Clone, Debug, Default)]
-pub(super) struct DirectoryClaims {
-    pub(super) by_voter: BTreeMap<NodeId, DirectoryClaim>,
+pub(super) struct StaticVoterClaims {
+    pub(super) by_voter: BTreeMap<NodeId, StaticVoterClaim>,
 }
 
-impl DirectoryClaims {
+impl StaticVoterClaims {
     /// Whether any voter has to get BeginQuorumEpoch, to confirm its directory id.
     pub(super) fn needs_any_confirmation(&self) -> bool {
         self.by_voter.values().any(|claim| claim.needs_confirmation)

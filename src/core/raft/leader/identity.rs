@@ -1,5 +1,4 @@
-//! The leader announces its epoch with BeginQuorumEpoch (KIP-595). kraftd also uses that request to
-//! find out which process is a static voter.
+//! The leader finds out which process is a static voter. kraftd adds this to KRaft.
 //!
 //! A static voter has no directory id in the voter set, so any process can fetch with its id, such
 //! as a broker that kept the id of a combined node. But candidates request votes at the voter's
@@ -17,9 +16,8 @@
 //! This is safe because it only ignores acknowledgements that Kafka would count.
 
 use super::LeaderContext;
-use super::claims::DirectoryClaim;
-use crate::raft::calls::CallKind;
-use crate::raft::messages::{BeginQuorumEpochRequest, RaftError, Request, SimpleResponse};
+use super::claims::StaticVoterClaim;
+use crate::raft::messages::{RaftError, SimpleResponse};
 use crate::raft::output::PeerName;
 use crate::raft::step::Step;
 use crate::types::{ErrorCode, Instant, NodeId, ReplicaKey};
@@ -28,38 +26,6 @@ use crate::types::{ErrorCode, Instant, NodeId, ReplicaKey};
 const UNREACHABLE_AFTER_MS: u64 = 1_000;
 
 impl LeaderContext<'_> {
-    /// Sends BeginQuorumEpoch to each voter that has not fetched recently, or whose directory id
-    /// needs a confirmation.
-    pub(in crate::raft) fn send_begin_quorum_epoch(&mut self, step: &mut Step) {
-        let now = step.now.instant;
-        let not_fetching = self.state.check_quorum.due_announcements(now);
-        for voter in &not_fetching {
-            self.state.check_quorum.postpone_announcement(*voter, now);
-        }
-        if not_fetching.is_empty() && !self.state.directory_claims.needs_any_confirmation() {
-            return;
-        }
-
-        for (voter, peer) in self.voters.peers(self.config) {
-            let claims = &mut self.state.directory_claims;
-            let id = voter.key.id;
-            let is_due = not_fetching.contains(&id) || claims.needs_confirmation(id);
-            if !is_due || !self.calls.can_send_to(peer.name, now) {
-                continue;
-            }
-
-            let receiver = claims.begin_request(voter.key);
-            let request = Request::BeginQuorumEpoch(BeginQuorumEpochRequest {
-                cluster_id: self.config.request_cluster_id(),
-                voter: Some(receiver),
-                leader_id: self.config.node.id,
-                epoch: self.epoch,
-                endpoints: self.voters.local_endpoints(self.config).cloned().collect(),
-            });
-            self.send(peer, CallKind::BeginQuorumEpoch, request.into(), step);
-        }
-    }
-
     /// The node at the address of `voter` has accepted BeginQuorumEpoch.
     pub(in crate::raft) fn on_begin_quorum_epoch_accepted(
         &mut self,
@@ -106,7 +72,7 @@ impl LeaderContext<'_> {
         let claims = &mut self.state.directory_claims.by_voter;
         let claim = claims
             .entry(id)
-            .or_insert_with(|| DirectoryClaim::new(replica.directory, now));
+            .or_insert_with(|| StaticVoterClaim::new(replica.directory, now));
         claim.on_fetch(replica.directory, now);
         if claim.is_shared(now) {
             self.voters.record_shared_id(id);

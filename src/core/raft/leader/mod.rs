@@ -1,5 +1,6 @@
 //! The leader: what its handlers can change, and how it appends and commits (KIP-595, KIP-853).
 
+mod announce;
 mod check_quorum;
 mod claims;
 mod identity;

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use crate::raft::messages::{FetchRequest, ReplicaState, VoterNode};
 use crate::types::{Instant, Now, Offset, ReplicaKey, Uuid};
 
-/// The leader forgets an observer after this time without a fetch, as Kafka does.
+/// After this time without a fetch, DescribeQuorum omits an observer, as in Kafka. The leader
+/// removes it only when its list of observers is full.
 const OBSERVER_SESSION_MS: u64 = 300_000;
 
 /// An observer cannot become a voter after this time without a fetch (KIP-853).
@@ -16,7 +17,7 @@ const JOIN_TIMEOUT_MS: u64 = 3_600_000;
 const OBSERVERS_MAX: usize = 10_000;
 
 /// How often the leader removes silent observers while its list of observers is full.
-const CLEANUP_INTERVAL_MS: u64 = 1_000;
+const OBSERVER_EVICTION_INTERVAL_MS: u64 = 1_000;
 
 /// A fetch can arrive this much later than a newer one of the same voter: a voter that looks for
 /// the leader also fetches through its bootstrap servers, and a proxy there can be slow.
@@ -148,7 +149,7 @@ impl ReplicaProgress {
     ) {
         if self.observers.len() >= OBSERVERS_MAX && !self.observers.contains_key(&observer) {
             // A search for silent observers with each invented id would cost too much time.
-            if now.instant.since(self.cleaned_at) >= CLEANUP_INTERVAL_MS {
+            if now.instant.since(self.cleaned_at) >= OBSERVER_EVICTION_INTERVAL_MS {
                 self.remove_silent_observers(now.instant);
             }
             if self.observers.len() >= OBSERVERS_MAX {

@@ -116,6 +116,8 @@ impl LeaderContext<'_> {
     ) {
         let now = step.now.instant;
         let cluster_id = request.cluster_id.as_deref();
+
+        // kraftd tracks which process uses the id of a static voter (`identity.rs`).
         if self.config.check_cluster(cluster_id).is_ok()
             && self.check_leads(request.current_leader_epoch).is_ok()
         {
@@ -160,6 +162,7 @@ impl LeaderContext<'_> {
         request.validate(self.config, self.extensions)?;
         self.check_leads(request.current_leader_epoch)?;
 
+        // This only writes a log line for the operator.
         if (request.is_log_end_probe() || !self.is_unconfirmed(request.replica))
             && let Some(voter) = self.voters.find(request.replica)
         {
@@ -167,6 +170,8 @@ impl LeaderContext<'_> {
             progress.log_voter_recovery(voter.key, request, self.log.end(), step.now.instant);
         }
 
+        // kraftd also checks whether a replica with another log knows of commits that this leader
+        // lacks (`proven_loss.rs`). That does not change the response.
         let offset = Offset(request.fetch_offset);
         match self.log.compare(offset, Epoch(request.last_fetched_epoch)) {
             LogComparison::Diverging(end) => {
@@ -212,7 +217,8 @@ impl LeaderContext<'_> {
     /// fetch can advance the high watermark, and counts as contact with the quorum.
     fn record_acknowledgement(&mut self, request: &FetchRequest, step: &mut Step) {
         // A reader without an id is no replica. A request with the leader's own id is invalid, and
-        // must not count for the leader's disk.
+        // must not count for the leader's disk. kraftd also ignores a process that has not proven
+        // to be the static voter whose id it uses (`identity.rs`).
         let replica = request.replica;
         let is_other_replica = replica.id >= NodeId(0) && replica.id != self.config.node.id;
         if !is_other_replica || self.is_unconfirmed(replica) {

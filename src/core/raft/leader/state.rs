@@ -1,7 +1,7 @@
 //! The state of the leader role. It ends with the leadership.
 
 use super::check_quorum::CheckQuorum;
-use super::claims::DirectoryClaims;
+use super::claims::StaticVoterClaims;
 use super::progress::ReplicaProgress;
 use super::stream::WriteStream;
 use super::waiters::WaitingFetches;
@@ -41,7 +41,7 @@ pub(in crate::raft) struct Leader {
     /// How long the last commit took that the other voters completed before the local disk.
     pub(super) commit_without_disk_ms: u64,
     pub(in crate::raft) write_stream: WriteStream,
-    pub(super) directory_claims: DirectoryClaims,
+    pub(super) directory_claims: StaticVoterClaims,
 }
 
 /// A leader's decision to resign. It is the only role change that the leader's handlers can cause.
@@ -80,7 +80,7 @@ impl Leader {
             proven_loss: None,
             commit_without_disk_ms: 0,
             write_stream: WriteStream::default(),
-            directory_claims: DirectoryClaims::default(),
+            directory_claims: StaticVoterClaims::default(),
         }
     }
 

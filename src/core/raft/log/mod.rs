@@ -201,7 +201,7 @@ impl Log {
         true
     }
 
-    /// Whether the log ends before the end of the snapshot `id`. EpochIndex are compared first, as
+    /// Whether the log ends before the end of the snapshot `id`. Epochs are compared first, as
     /// in Kafka.
     pub(super) fn ends_before(&self, id: OffsetAndEpoch) -> bool {
         let (epoch, end) = self.position();
@@ -375,7 +375,7 @@ mod tests {
         assert!(!log.move_start(id(25, 3)), "it never moves back");
     }
 
-    /// EpochIndex are compared first, as in Kafka.
+    /// Epochs are compared first, as in Kafka.
     #[test]
     fn snapshot_accepted_after_log_end_or_at_same_record() {
         let log = log(10, 40, &[(1, 10), (3, 20)], &[(10, 1)]);

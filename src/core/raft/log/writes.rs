@@ -9,7 +9,8 @@ use crate::types::{Instant, Offset, Token};
 /// The writes of the log and of the election state that are not durable yet.
 #[derive(Clone, Debug, Default)]
 pub(in crate::raft) struct OpenWrites {
-    /// The token of the newest write.
+    /// The sequence number of the newest write. The driver reports it back when the write
+    /// completes.
     last_token: u64,
     /// The election state that is on disk.
     saved: Option<QuorumState>,

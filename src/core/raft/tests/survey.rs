@@ -73,7 +73,7 @@ fn round(words: &str) -> QueryRound {
 }
 
 fn outcome(round: &QueryRound, options: RecoveryOptions) -> String {
-    let survey = match round.evaluate(key(1), options) {
+    let survey = match round.derive_evidence(key(1), options) {
         Ok(survey) => survey,
         Err(RecoveryBlocker::Silent { option, .. }) => {
             return format!("needs {}", option.unwrap_or("a majority"));
@@ -102,7 +102,7 @@ fn check(cases: &[(&str, &[&str])]) {
         let found = [NONE, VOTE, LOG].map(|options| outcome(&round(words), options));
         let expected = [0, 1, 2].map(|at| expected[at.min(expected.len() - 1)]);
         assert_eq!(found, expected, "{words}");
-        if let Ok(survey) = round(words).evaluate(key(1), LOG) {
+        if let Ok(survey) = round(words).derive_evidence(key(1), LOG) {
             let (epoch, end) = survey.longest;
             let logs = [(epoch, end), (epoch.next(), end), (epoch, end.prev())];
             let found = logs.map(|log| outcome(&round(words), accepting(log)));
@@ -187,7 +187,7 @@ fn longest_log_is_proven_only_by_a_majority_of_intact_logs() {
 fn log_with_a_later_epoch_is_longer_than_one_with_more_records() {
     let mut round = round("C10 C30 C12");
     round.reports[2].log.0 = Epoch(6);
-    let survey = round.evaluate(key(1), NONE).unwrap();
+    let survey = round.derive_evidence(key(1), NONE).unwrap();
     assert_eq!(survey.longest, (Epoch(6), Offset(12)));
 }
 

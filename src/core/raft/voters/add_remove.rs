@@ -4,9 +4,9 @@
 //! removes one voter, so the majorities of two successive sets overlap. Those of the first and the
 //! third set need not overlap, so only one change may be uncommitted at a time.
 //!
-//! Error codes,
-//! messages and the order of the checks are those of Kafka. Two further checks reject a change that
-//! would end the quorum: a new voter that is no controller, and a removal without a majority.
+//! Error codes, messages and the order of the checks are those of Kafka. Two further checks reject
+//! a change that would end the quorum: a new voter that is no controller, and a removal without a
+//! majority.
 
 use super::change::{ChangeKind, ChangeStage, PendingChange, VoterChanges};
 use super::endpoints::{

@@ -30,7 +30,7 @@ pub(super) struct EndpointCheck {
     pub(super) new_entry: VoterNode,
     /// The request that waits for the result; `None` once it has got its response.
     pub(super) waiting: Option<WaitingUpdate>,
-    /// How many checks of this entry have failed.
+    /// How often this new endpoint has failed the check.
     pub(super) failures: u64,
 }
 

@@ -15,7 +15,7 @@ impl FollowerContext<'_> {
     /// before the next fetch, which would keep the connection busy.
     pub(in crate::raft) fn update_voter_if_due(&mut self, step: &mut Step) {
         let now = step.now.instant;
-        let needed = self.needed_entry_request();
+        let needed = self.needed_voter_entry_request();
 
         let timer = &mut self.state.voter_update;
         let last_sent = *timer.last_sent.get_or_insert(now);
@@ -37,7 +37,7 @@ impl FollowerContext<'_> {
     }
 
     /// The request that corrects or creates this node's entry in the voter set, if one is needed.
-    fn needed_entry_request(&self) -> Option<(CallKind, Request)> {
+    fn needed_voter_entry_request(&self) -> Option<(CallKind, Request)> {
         let is_dynamic = self.voters.kraft_version() > 0;
         let Some(entry) = self.voters.find(self.config.node) else {
             return (is_dynamic && self.config.auto_join).then(|| self.join_request());
@@ -96,7 +96,7 @@ impl FollowerContext<'_> {
 
     /// This node's AddRaftVoter or RemoveRaftVoter has ended, or its UpdateRaftVoter has failed.
     /// None of these outcomes names a leader.
-    pub(in crate::raft) fn on_entry_call_ended(
+    pub(in crate::raft) fn on_voter_entry_request_ended(
         &mut self,
         call: Call,
         outcome: Result<PeerResponse, CallFault>,

@@ -41,7 +41,7 @@ impl LeaderContext<'_> {
             Ok(entry) => entry,
             Err(code) => return self.respond_to_update(waiting, Err(code), step),
         };
-        let old_endpoints = match self.updatable_entry(&new_entry, now) {
+        let old_endpoints = match self.check_voter_updatable(&new_entry, now) {
             Ok(old_entry) => old_entry.endpoints.clone(),
             Err(code) => return self.respond_to_update(waiting, Err(code), step),
         };
@@ -109,7 +109,7 @@ impl LeaderContext<'_> {
     }
 
     /// The current entry of a voter, if the leader may replace it by `new_entry` now.
-    fn updatable_entry(
+    fn check_voter_updatable(
         &self,
         new_entry: &VoterNode,
         now: Instant,
@@ -146,7 +146,9 @@ impl LeaderContext<'_> {
     ) -> Result<(), ErrorCode> {
         // The voter set may have changed during the check of the endpoint.
         let id = new_entry.key.id;
-        let old_entry = self.updatable_entry(&new_entry, step.now.instant)?.clone();
+        let old_entry = self
+            .check_voter_updatable(&new_entry, step.now.instant)?
+            .clone();
 
         let previous = &mut self.state.voter_changes.previous_endpoints;
         if let Some(warning) = track_alternating_endpoints(previous, &old_entry, &new_entry) {

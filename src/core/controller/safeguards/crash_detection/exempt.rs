@@ -10,8 +10,9 @@ use crate::controller::partitions::leaders::ElectionConfigs;
 use crate::controller::safeguards::SafeguardPolicy;
 use crate::image::{FoundPartition, Image, TopicRef};
 
-/// The partitions that exempt their brokers from early fencing: those that have several replicas,
-/// and allow unclean elections. This reads the configs of all topics.
+/// The partitions whose brokers are not fenced before their sessions expire, even after a crash:
+/// those with several replicas in topics that allow unclean elections. This reads the configs of
+/// all topics.
 pub fn exempting_partitions<'a>(
     image: &'a Image,
     settings: &'a Settings,

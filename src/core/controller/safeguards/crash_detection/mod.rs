@@ -24,7 +24,7 @@ pub(super) mod ports;
 use std::collections::{BTreeMap, BTreeSet};
 
 use self::exempt::exempting_partitions;
-use self::ports::{PortProbe, PortProber, ProbeRound};
+use self::ports::{PortProbe, PortProbeRound, PortProber};
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::partitions::leaders::ElectionConfigs;
@@ -32,16 +32,19 @@ use crate::controller::safeguards::SafeguardPolicy;
 use crate::image::{Broker, ScanPosition};
 use crate::types::{BrokerEpoch, Instant, NodeId, PortState};
 
-/// The backoffs before an inconclusive investigation starts again. It is retried because the
-/// heartbeat or the first fetch of a witness can be late.
+/// The backoffs before an inconclusive check for a broker's crash starts again. It is retried
+/// because the other ISR members, which must be seen alive, can be late with a heartbeat or their
+/// first fetch.
 const RETRY_BACKOFFS_MS: [u64; 9] = [2, 8, 30, 120, 120, 120, 250, 500, 1_000];
-/// How often an investigation is retried while the suspect's port does not refuse. A dying process
-/// can close its port later than its connections.
+/// How often the check for a crash is retried while the suspected broker's port does not refuse
+/// connections. A dying process can close its port later than its connections.
 const OPEN_PORT_RETRIES: usize = 4;
-/// How many sets of witnesses an investigation tries, since some witnesses may have crashed too.
-const WITNESS_ATTEMPTS_MAX: usize = 3;
-/// The time that brokers get to contact a new active controller, before it investigates them.
-const CONTACT_GRACE_MS: u64 = 200;
+/// How many sets of other brokers a check for a crash probes to rule out a network fault, since
+/// some of them may have crashed too.
+const WITNESS_BROKER_SETS_MAX: usize = 3;
+/// The time that brokers get to contact a new active controller, before it probes their ports for a
+/// crash.
+const NEW_CONTROLLER_CONTACT_GRACE_MS: u64 = 200;
 /// A heartbeat counts as missed if it is overdue by this time.
 const HEARTBEAT_TOLERANCE_MS: u64 = 500;
 
@@ -56,48 +59,52 @@ pub enum CrashSignal {
 
 /// What an investigation of a suspected crash is waiting for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum InvestigationStage {
-    /// The investigation was inconclusive, and starts again at this time.
+enum CrashInvestigationStage {
+    /// The port probes were inconclusive, and start again at this time.
     BackingOff { until: Instant },
-    /// The suspect's listeners are being probed for a first refusal.
+    /// The suspected broker's listeners are being probed for a first refused connection.
     ProbingSuspect,
-    /// The witnesses are being probed. `attempt` counts the sets of witnesses, from 1.
+    /// Other brokers (the *witnesses*) are being probed, to rule out a network fault. `attempt`
+    /// counts the sets of such brokers, from 1.
     ProbingWitnesses { attempt: usize },
-    /// The witnesses have accepted, and the suspect is being probed once more.
+    /// The other brokers have accepted connections, and the suspected broker is being probed once
+    /// more.
     Confirming,
 }
 
-/// The evidence collected so far on whether one broker has crashed.
+/// The results of the port probes so far on whether one broker has crashed.
 #[derive(Debug)]
 struct CrashInvestigation {
     suspect_epoch: BrokerEpoch,
-    stage: InvestigationStage,
-    /// The number of the current round of probes. Results from other rounds are ignored.
+    stage: CrashInvestigationStage,
+    /// The number of the current round of port probes. Results from other rounds are ignored.
     round: u64,
-    /// How many probes of the current round have no result yet.
+    /// How many port probes of the current round have no result yet.
     pending_probes: usize,
     retries: usize,
-    /// The name of the suspect's listener that has refused a connection; empty until one has.
+    /// The name of the suspected broker's listener that has refused a connection; empty until one
+    /// has.
     refusing_listener: String,
-    /// For each probed witness, whether it has accepted a connection after the suspect's refusal.
+    /// For each other broker that was probed, whether it accepted a connection after the suspected
+    /// broker had refused one.
     witness_results: BTreeMap<NodeId, bool>,
 }
 
 impl CrashInvestigation {
-    fn has_suspect_refused(&self) -> bool {
+    fn has_suspect_refused_connection(&self) -> bool {
         !self.refusing_listener.is_empty()
     }
 
-    fn has_failed_witness(&self) -> bool {
+    fn has_unreachable_witness_broker(&self) -> bool {
         self.witness_results
             .values()
             .any(|has_accepted| !has_accepted)
     }
 
-    /// When the investigation starts again, if it is backing off.
+    /// When the port probes start again, if the last ones were inconclusive.
     const fn retry_at(&self) -> Option<Instant> {
         match self.stage {
-            InvestigationStage::BackingOff { until } => Some(until),
+            CrashInvestigationStage::BackingOff { until } => Some(until),
             _ => None,
         }
     }
@@ -105,7 +112,7 @@ impl CrashInvestigation {
 
 /// Why a broker that seems to have crashed is not fenced before its session expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum FencingObjection {
+enum ReasonNotToFence {
     ControllerStalled,
     NoWitness,
     TooManyCrashes,
@@ -113,7 +120,7 @@ enum FencingObjection {
     Exempt,
 }
 
-impl FencingObjection {
+impl ReasonNotToFence {
     const fn message(self) -> &'static str {
         match self {
             Self::ControllerStalled => "this controller has stalled",
@@ -132,7 +139,8 @@ pub(super) struct CrashDetector {
     investigations: BTreeMap<NodeId, CrashInvestigation>,
     /// The brokers that have sent neither a heartbeat nor a fetch since this controller took over.
     unseen_brokers: BTreeSet<NodeId>,
-    /// When the brokers that have not contacted this new controller by then become suspects.
+    /// When to probe the ports of the brokers that have not yet contacted this new active
+    /// controller.
     investigate_unseen_at: Option<Instant>,
     /// Until this time, closed connections are no evidence of a crash: this controller has stalled,
     /// and brokers close their connections to a stalled controller.
@@ -143,12 +151,13 @@ pub(super) struct CrashDetector {
 }
 
 impl CrashDetector {
-    /// Takes over the `prober` that this node used as a standby controller, and schedules the
-    /// investigation of the brokers that will not contact the new active controller.
+    /// Takes over the `prober` of broker ports that this node used as a standby controller.
+    /// Schedules a check for a crash of each broker that does not contact the new active controller
+    /// in time.
     pub(super) fn take_over(&mut self, prober: PortProber, now: Instant) {
         self.unseen_brokers = prober.broker_ids().collect();
         self.investigate_unseen_at =
-            (!self.unseen_brokers.is_empty()).then(|| now.plus_ms(CONTACT_GRACE_MS));
+            (!self.unseen_brokers.is_empty()).then(|| now.plus_ms(NEW_CONTROLLER_CONTACT_GRACE_MS));
         self.prober = prober;
     }
 
@@ -157,7 +166,8 @@ impl CrashDetector {
         self.fenced_at.keys().copied()
     }
 
-    /// Clears node `id` if it was a suspect only because it had not contacted this controller yet.
+    /// Stops suspecting a crash of node `id`, if the only reason was that it had not contacted this
+    /// controller yet.
     pub(super) fn on_metadata_fetch(&mut self, id: NodeId) {
         let was_unseen = self.unseen_brokers.remove(&id);
         if was_unseen {
@@ -165,14 +175,14 @@ impl CrashDetector {
         }
     }
 
-    /// Clears `broker` of any suspicion, because it has sent a heartbeat. `is_fenced` is its state
-    /// after that heartbeat.
+    /// Stops suspecting a crash of `broker`, because it has sent a heartbeat. `is_fenced` is its
+    /// state after that heartbeat.
     pub(super) fn on_heartbeat(&mut self, view: &View<'_>, broker: &Broker, is_fenced: bool) {
         self.unseen_brokers.remove(&broker.id);
         self.investigations.remove(&broker.id);
         if !is_fenced {
             self.fenced_at.remove(&broker.id);
-            self.prober.schedule_baseline_probes(view, broker);
+            self.prober.schedule_reachability_probes(view, broker);
         }
     }
 
@@ -195,8 +205,9 @@ impl CrashDetector {
         }
     }
 
-    /// Queues the due probes, and starts the due investigations. The controller must call this
-    /// before it resets its other timers, so that `periodic_due` still reveals a stall.
+    /// Queues the port probes, and starts the checks for crashed brokers, that are due. The
+    /// controller must call this before it resets its other timers, so that `periodic_due` still
+    /// reveals a stall.
     pub(in crate::controller) fn run_timers(&mut self, view: &View<'_>, periodic_due: Instant) {
         let now = view.now.instant;
         self.detect_controller_stall(view, periodic_due);
@@ -205,7 +216,7 @@ impl CrashDetector {
         if self.investigate_unseen_at.is_some_and(|at| at <= now) {
             self.investigate_unseen_at = None;
             for id in self.unseen_brokers.clone() {
-                self.open_investigation(view, id, 0);
+                self.start_crash_investigation(view, id, 0);
             }
         }
 
@@ -213,11 +224,12 @@ impl CrashDetector {
             investigation.retry_at().is_some_and(|at| at <= now)
         }));
         for (id, investigation) in to_retry {
-            self.open_investigation(view, id, investigation.retries + 1);
+            self.start_crash_investigation(view, id, investigation.retries + 1);
         }
     }
 
-    /// Adds `signal` to the evidence. Returns the broker to fence, if its crash is now proven.
+    /// Processes a broker's disconnect or the result of a port probe. Returns the broker to fence,
+    /// if its crash is now proven.
     pub(in crate::controller) fn decide_fencing<'a>(
         &mut self,
         view: &View<'a>,
@@ -228,19 +240,22 @@ impl CrashDetector {
         self.detect_controller_stall(view, periodic_due);
         match signal {
             CrashSignal::Disconnected(id) => {
-                self.open_investigation(view, id, 0);
+                self.start_crash_investigation(view, id, 0);
                 None
             }
             CrashSignal::Probed(probe, state) if probe.round.is_none() => {
                 self.prober.on_baseline_result(view, probe, state);
                 None
             }
-            CrashSignal::Probed(probe, state) => self.decide_on_probe(view, sessions, probe, state),
+            CrashSignal::Probed(probe, state) => {
+                self.decide_fencing_after_probe(view, sessions, probe, state)
+            }
         }
     }
 
-    /// Starts to investigate broker `id`, unless it is fenced or under investigation already.
-    fn open_investigation(&mut self, view: &View<'_>, id: NodeId, retries: usize) {
+    /// Starts to probe the ports of broker `id` for a crash, unless it is fenced or being probed
+    /// already.
+    fn start_crash_investigation(&mut self, view: &View<'_>, id: NodeId, retries: usize) {
         let Some(suspect) = view.image.broker(id) else {
             return;
         };
@@ -253,20 +268,24 @@ impl CrashDetector {
 
         let investigation = CrashInvestigation {
             suspect_epoch: suspect.epoch,
-            stage: InvestigationStage::ProbingSuspect,
+            stage: CrashInvestigationStage::ProbingSuspect,
             round: 0,
             pending_probes: 0,
             retries,
             refusing_listener: String::new(),
             witness_results: BTreeMap::new(),
         };
-        let probes = self.prober.accepted_probes(suspect).cloned().collect();
-        self.start_probe_round(id, investigation, probes);
+        let probes = self
+            .prober
+            .probes_of_reachable_listeners(suspect)
+            .cloned()
+            .collect();
+        self.start_port_probe_round(id, investigation, probes);
     }
 
-    /// Queues `probes`, and stores the investigation to await their results. Without any probe, the
-    /// investigation ends.
-    fn start_probe_round(
+    /// Queues the port `probes`, and stores the crash investigation to await their results. Without
+    /// any probe, the investigation ends.
+    fn start_port_probe_round(
         &mut self,
         suspect: NodeId,
         mut investigation: CrashInvestigation,
@@ -282,13 +301,14 @@ impl CrashDetector {
         investigation.pending_probes = probes.len();
         self.investigations.insert(suspect, investigation);
 
-        let round = Some(ProbeRound { suspect, number });
+        let round = Some(PortProbeRound { suspect, number });
         let probes = probes.into_iter().map(|probe| PortProbe { round, ..probe });
         self.prober.outgoing_probes.extend(probes);
     }
 
-    /// Stores an inconclusive investigation, so that it starts again after a backoff.
-    fn retry_later(
+    /// Schedules an inconclusive check for a crash of broker `suspect` to start again after a
+    /// backoff.
+    fn retry_crash_investigation_later(
         &mut self,
         view: &View<'_>,
         suspect: NodeId,
@@ -298,20 +318,21 @@ impl CrashDetector {
             .now
             .instant
             .plus_ms(RETRY_BACKOFFS_MS[investigation.retries]);
-        investigation.stage = InvestigationStage::BackingOff { until };
+        investigation.stage = CrashInvestigationStage::BackingOff { until };
         investigation.round = 0;
         self.investigations.insert(suspect, investigation);
     }
 
-    /// Adds the result of a probe to its investigation. Returns the suspect if it must be fenced.
-    fn decide_on_probe<'a>(
+    /// Adds the result of a port probe to its crash investigation. Returns the suspected broker if
+    /// it must be fenced.
+    fn decide_fencing_after_probe<'a>(
         &mut self,
         view: &View<'a>,
         sessions: &Sessions,
         probe: PortProbe,
         state: PortState,
     ) -> Option<&'a Broker> {
-        use InvestigationStage::{Confirming, ProbingSuspect, ProbingWitnesses};
+        use CrashInvestigationStage::{Confirming, ProbingSuspect, ProbingWitnesses};
 
         let round = probe.round?;
         let id = round.suspect;
@@ -341,82 +362,85 @@ impl CrashDetector {
         let is_unseen = self.unseen_brokers.contains(&id);
         let is_round_complete = investigation.pending_probes == 0;
         match investigation.stage {
-            // An unseen broker has closed no connection, so all its listeners must refuse. After
-            // closed connections, the first refusal is enough.
+            // A broker that has never contacted this controller has closed no connection, so all
+            // its listeners must refuse. After closed connections, the first refusal is enough.
             ProbingSuspect if is_unseen && !refuses => {}
             ProbingSuspect if refuses && (is_round_complete || !is_unseen) => {
                 investigation.refusing_listener = probe.listener;
-                return self.decide_next_stage(view, sessions, suspect, investigation);
+                return self.advance_crash_investigation(view, sessions, suspect, investigation);
             }
             _ if !is_round_complete => {
                 self.investigations.insert(id, investigation);
             }
             ProbingSuspect if investigation.retries < OPEN_PORT_RETRIES => {
-                self.retry_later(view, id, investigation);
+                self.retry_crash_investigation_later(view, id, investigation);
             }
-            ProbingWitnesses { .. } if !investigation.has_failed_witness() => {
+            ProbingWitnesses { .. } if !investigation.has_unreachable_witness_broker() => {
                 self.probe_brokers(id, investigation, Confirming, &[suspect]);
             }
             ProbingWitnesses { .. } => {
-                return self.decide_next_stage(view, sessions, suspect, investigation);
+                return self.advance_crash_investigation(view, sessions, suspect, investigation);
             }
             Confirming if refuses => {
-                return self.decide_next_stage(view, sessions, suspect, investigation);
+                return self.advance_crash_investigation(view, sessions, suspect, investigation);
             }
             _ => {}
         }
         None
     }
 
-    /// Moves the investigation to `stage`, and probes one listener of each of `brokers`.
+    /// Moves the crash investigation to `stage`, and probes one listener of each of `brokers`.
     fn probe_brokers(
         &mut self,
         suspect: NodeId,
         mut investigation: CrashInvestigation,
-        stage: InvestigationStage,
+        stage: CrashInvestigationStage,
         brokers: &[&Broker],
     ) {
-        // We prefer the listener with the name of the one that has refused. If a proxy or firewall
-        // in front of that listener is the cause, it refuses for the witnesses too.
+        // Prefer the listener name on which the suspected broker has refused a connection. If a
+        // proxy or firewall in front of that listener is the cause, it refuses for the other
+        // brokers too.
         let best_probe = |broker: &&Broker| {
             self.prober
-                .accepted_probes(broker)
+                .probes_of_reachable_listeners(broker)
                 .min_by_key(|probe| probe.listener != investigation.refusing_listener)
         };
         let probes = brokers.iter().filter_map(best_probe).cloned().collect();
 
         investigation.stage = stage;
-        self.start_probe_round(suspect, investigation, probes);
+        self.start_port_probe_round(suspect, investigation, probes);
     }
 
-    /// Continues an investigation whose suspect has refused a connection: probes witnesses, probes
-    /// the suspect again, backs off, or gives up. Returns the suspect once it must be fenced.
-    fn decide_next_stage<'a>(
+    /// Takes the next step after a suspected broker has refused a connection: probes other brokers,
+    /// probes the suspect again, backs off, or gives up. Returns the suspect once it must be
+    /// fenced.
+    fn advance_crash_investigation<'a>(
         &mut self,
         view: &View<'a>,
         sessions: &Sessions,
         suspect: &'a Broker,
         investigation: CrashInvestigation,
     ) -> Option<&'a Broker> {
-        use InvestigationStage::{Confirming, ProbingWitnesses};
+        use CrashInvestigationStage::{Confirming, ProbingWitnesses};
 
         let id = suspect.id;
         let now = view.now.instant;
         self.fenced_at
             .retain(|_, fenced_at| now.since(*fenced_at) <= view.settings.session_timeout_ms);
 
-        // This reads the configs of all topics, so it is only checked in the last stage.
+        // Finding the topics with unclean elections reads all topic configs, so do it only just
+        // before the fencing.
         let is_exempt = || {
             exempting_partitions(view.image, view.settings)
                 .any(|found| found.state.replicas().contains(&id.0))
         };
         let unprobed = self
             .check_cluster_conditions(view)
-            .and_then(|()| self.unprobed_witnesses(view, sessions, id, &investigation));
+            .and_then(|()| self.witness_brokers_to_probe(view, sessions, id, &investigation));
 
         let objection = match (unprobed, investigation.stage) {
             (Err(objection), _) => objection,
-            (Ok(_), Confirming) if is_exempt() => FencingObjection::Exempt,
+            (Ok(_), Confirming) if is_exempt() => ReasonNotToFence::Exempt,
             (Ok(unprobed), Confirming) if unprobed.is_empty() => {
                 tracing::info!(
                     "Fencing broker {id}: it has crashed; it is not connected, and its port refuses"
@@ -428,8 +452,8 @@ impl CrashDetector {
                 self.probe_brokers(id, investigation, Confirming, &[suspect]);
                 return None;
             }
-            (Ok(_), ProbingWitnesses { attempt }) if attempt == WITNESS_ATTEMPTS_MAX => {
-                FencingObjection::NoWitness
+            (Ok(_), ProbingWitnesses { attempt }) if attempt == WITNESS_BROKER_SETS_MAX => {
+                ReasonNotToFence::NoWitness
             }
             (Ok(unprobed), stage) => {
                 let attempt = match stage {
@@ -442,12 +466,13 @@ impl CrashDetector {
         };
 
         // If other brokers refuse or have disconnected too, a proxy may be the cause, and may soon
-        // admit them one by one. A retry could then find a witness against a running broker.
-        let is_only_suspect = !investigation.has_failed_witness()
+        // admit them one by one. A retry could then reach another broker first, and fence a running
+        // one.
+        let is_only_suspect = !investigation.has_unreachable_witness_broker()
             && (self.investigations.is_empty() || self.unseen_brokers.contains(&id));
         let has_retries_left = investigation.retries < RETRY_BACKOFFS_MS.len();
-        if objection == FencingObjection::NoWitness && is_only_suspect && has_retries_left {
-            self.retry_later(view, id, investigation);
+        if objection == ReasonNotToFence::NoWitness && is_only_suspect && has_retries_left {
+            self.retry_crash_investigation_later(view, id, investigation);
         } else {
             let reason = objection.message();
             tracing::info!("Broker {id} seems to have crashed, but keeps its session: {reason}");
@@ -455,11 +480,11 @@ impl CrashDetector {
         None
     }
 
-    /// Checks the conditions that do not depend on the suspect: this controller has not stalled,
-    /// and crash detection has fenced less than a third of the brokers.
-    fn check_cluster_conditions(&self, view: &View<'_>) -> Result<(), FencingObjection> {
+    /// Checks the cluster-wide conditions for fencing a crashed broker early: this controller has
+    /// not stalled, and crash detection has fenced less than a third of the brokers.
+    fn check_cluster_conditions(&self, view: &View<'_>) -> Result<(), ReasonNotToFence> {
         if view.now.instant < self.distrust_disconnects_until {
-            return Err(FencingObjection::ControllerStalled);
+            return Err(ReasonNotToFence::ControllerStalled);
         }
 
         let brokers = view.image.brokers().values();
@@ -467,7 +492,7 @@ impl CrashDetector {
             .filter(|broker| !broker.fenced || self.fenced_at.contains_key(&broker.id))
             .count();
         if self.fenced_at.len() >= broker_count.div_ceil(3) {
-            return Err(FencingObjection::TooManyCrashes);
+            return Err(ReasonNotToFence::TooManyCrashes);
         }
         Ok(())
     }
@@ -484,7 +509,7 @@ impl CrashDetector {
                 && !self
                     .investigations
                     .get(&id)
-                    .is_some_and(CrashInvestigation::has_suspect_refused)
+                    .is_some_and(CrashInvestigation::has_suspect_refused_connection)
         };
 
         view.image
@@ -496,15 +521,16 @@ impl CrashDetector {
             .collect()
     }
 
-    /// Chooses a witness for each ISR of `suspect`, and returns the witnesses that have yet to be
-    /// probed. Fails if an ISR has none, or if the fencing would cause an unclean election.
-    fn unprobed_witnesses<'a>(
+    /// For each ISR of `suspect`, chooses another member that must accept a connection (a
+    /// *witness*), and returns those not probed yet. Fails if an ISR has none, or if the fencing
+    /// would cause an unclean election.
+    fn witness_brokers_to_probe<'a>(
         &self,
         view: &View<'a>,
         sessions: &Sessions,
         suspect: NodeId,
         investigation: &CrashInvestigation,
-    ) -> Result<Vec<&'a Broker>, FencingObjection> {
+    ) -> Result<Vec<&'a Broker>, ReasonNotToFence> {
         let brokers = view.image.brokers();
         let silent = self.silent_brokers(view, sessions);
         let candidates: BTreeSet<_> = brokers
@@ -513,11 +539,16 @@ impl CrashDetector {
             .filter(|broker| broker.id != suspect && !self.investigations.contains_key(&broker.id))
             .filter(|broker| !silent.contains(&broker.id))
             .filter(|broker| investigation.witness_results.get(&broker.id) != Some(&false))
-            .filter(|broker| self.prober.accepted_probes(broker).next().is_some())
+            .filter(|broker| {
+                self.prober
+                    .probes_of_reachable_listeners(broker)
+                    .next()
+                    .is_some()
+            })
             .map(|broker| broker.id)
             .collect();
 
-        // The witnesses that have accepted already serve for as many ISRs as they can.
+        // Reuse the brokers that have accepted a connection already, so that fewer need a probe.
         let mut witnesses = BTreeSet::from_iter(investigation.witness_results.keys().copied());
         witnesses.retain(|id| candidates.contains(id));
 
@@ -529,7 +560,7 @@ impl CrashDetector {
             let partition = found.state;
             let is_alone_in_isr = partition.isr().len() == 1;
             if is_alone_in_isr && configs.allows_unclean(found.topic) {
-                return Err(FencingObjection::UncleanElection);
+                return Err(ReasonNotToFence::UncleanElection);
             }
 
             let members = if is_alone_in_isr {
@@ -542,20 +573,20 @@ impl CrashDetector {
                 .map(|id| NodeId(*id))
                 .filter(|id| *id != suspect && view.image.may_lead(partition, id.0));
             if !silent.is_empty() && successors.clone().any(|id| silent.contains(&id)) {
-                return Err(FencingObjection::NoWitness);
+                return Err(ReasonNotToFence::NoWitness);
             }
 
-            // A partition without a successor needs no witness. It waits for the suspect, just as
-            // it would after the session has expired.
+            // If no other replica could lead the partition, none has to be probed. The partition
+            // waits for the suspected broker, just as it would after the session has expired.
             let waits_for_suspect = is_alone_in_isr && successors.clone().next().is_none();
             if !waits_for_suspect && !successors.clone().any(|id| witnesses.contains(&id)) {
                 let witness = successors.find(|id| candidates.contains(id));
-                witnesses.insert(witness.ok_or(FencingObjection::NoWitness)?);
+                witnesses.insert(witness.ok_or(ReasonNotToFence::NoWitness)?);
             }
         }
 
         if witnesses.is_empty() {
-            witnesses.insert(*candidates.first().ok_or(FencingObjection::NoWitness)?);
+            witnesses.insert(*candidates.first().ok_or(ReasonNotToFence::NoWitness)?);
         }
         let unprobed = witnesses
             .iter()

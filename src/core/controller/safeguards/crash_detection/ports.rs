@@ -1,8 +1,8 @@
 //! Finds out which listeners of the brokers accept connections from this node.
 //!
-//! A refused connection is evidence of a crash only if the same listener has accepted one before.
-//! So each listener gets *baseline probes* until one succeeds. A standby controller sends them too,
-//! so that it can detect a crash as soon as it becomes active.
+//! A refused connection shows a crash only if the same listener has accepted one before. So each
+//! listener gets *reachability probes*, which are TCP connection attempts, until one succeeds. A
+//! standby controller sends them too, so that it can detect a crash as soon as it becomes active.
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,24 +12,24 @@ use crate::controller::safeguards::SafeguardPolicy;
 use crate::image::Broker;
 use crate::types::{BrokerEpoch, Instant, NodeId, PortState, quote};
 
-/// The delay before the first baseline probe of a listener, because a broker opens its ports only
-/// after its unfencing. The delay doubles with each attempt, up to about a minute.
-const FIRST_BACKOFF_MS: u64 = 125;
-const BACKOFF_DOUBLINGS_MAX: u32 = 9;
-/// The interval that spreads out the baseline probes of different listeners.
+/// The delay before the first attempt to connect to a broker's listener, because a broker opens its
+/// ports only after its unfencing. The delay doubles with each attempt, up to about a minute.
+const FIRST_PROBE_BACKOFF_MS: u64 = 125;
+const PROBE_BACKOFF_DOUBLINGS_MAX: u32 = 9;
+/// The interval that spreads out the connection attempts to different listeners.
 const PROBE_SPACING_MS: u64 = 2;
-/// After this many failed baseline probes, we give up on a listener if another one of its broker
-/// has accepted. If none has, `kraftd status` reports that crash detection cannot work for the
-/// broker.
-const BASELINE_ATTEMPTS_MAX: u32 = 8;
+/// After this many failed connection attempts, we give up on a listener if another listener of its
+/// broker has accepted. If none has, `kraftd status` reports that crash detection cannot work for
+/// the broker.
+const REACHABILITY_PROBES_MAX: u32 = 8;
 /// Only this many listeners of each broker are probed.
 const LISTENERS_PER_BROKER_MAX: usize = 16;
 /// The shortest interval at which a standby controller searches the metadata for new brokers.
 const STANDBY_SCAN_INTERVAL_MS: u64 = 100;
 
-/// Identifies one round of probes in the investigation of a suspected crash.
+/// Identifies one round of port probes in the investigation of a suspected broker crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct ProbeRound {
+pub(super) struct PortProbeRound {
     pub suspect: NodeId,
     pub number: u64,
 }
@@ -45,20 +45,22 @@ pub struct PortProbe {
     /// The IP address that has accepted a connection. The network layer fills it in, and falls back
     /// to it if `host` no longer resolves: the DNS name of a pod vanishes with its process.
     pub address: Option<IpAddr>,
-    /// The round of a crash investigation that this probe belongs to; `None` for a baseline probe.
-    pub(super) round: Option<ProbeRound>,
+    /// The round of a crash investigation that this probe belongs to; `None` if the probe only
+    /// finds out whether a running broker's listener is reachable.
+    pub(super) round: Option<PortProbeRound>,
 }
 
-/// The progress of the baseline probes of one listener.
+/// Whether one listener of a broker has accepted a connection from this node, and how often we have
+/// tried.
 #[derive(Debug)]
-struct ListenerBaseline {
+struct ListenerReachability {
     probe: PortProbe,
     attempts: u32,
-    /// Whether a baseline probe is scheduled or under way.
+    /// Whether a connection attempt to this listener is scheduled or under way.
     is_pending: bool,
 }
 
-impl ListenerBaseline {
+impl ListenerReachability {
     const fn has_accepted(&self) -> bool {
         self.probe.address.is_some()
     }
@@ -68,13 +70,13 @@ impl ListenerBaseline {
 #[derive(Debug)]
 struct BrokerListeners {
     epoch: BrokerEpoch,
-    listeners: Vec<ListenerBaseline>,
+    listeners: Vec<ListenerReachability>,
 }
 
 impl BrokerListeners {
     fn new(broker: &Broker) -> Self {
         let endpoints = broker.endpoints.iter().take(LISTENERS_PER_BROKER_MAX);
-        let listeners = endpoints.map(|endpoint| ListenerBaseline {
+        let listeners = endpoints.map(|endpoint| ListenerReachability {
             probe: PortProbe {
                 broker: broker.id,
                 epoch: broker.epoch,
@@ -94,7 +96,8 @@ impl BrokerListeners {
     }
 }
 
-/// A baseline probe that is to be sent at a later time. Sorts by that time.
+/// A connection attempt to a broker's listener that is to be made at a later time. Sorts by that
+/// time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct ScheduledProbe {
     due: Instant,
@@ -108,18 +111,19 @@ struct ScheduledProbe {
 pub struct PortProber {
     brokers: BTreeMap<NodeId, BrokerListeners>,
     schedule: BTreeSet<ScheduledProbe>,
-    /// The time from which the backoff of the most recently scheduled baseline probe counts.
-    last_slot_at: Instant,
+    /// The time from which the delay of the most recently scheduled connection attempt counts. It
+    /// keeps the attempts `PROBE_SPACING_MS` apart.
+    last_scheduled_at: Instant,
     next_standby_scan_at: Instant,
-    /// The number of the last probe round of any crash investigation. It is kept here because a
-    /// late result can arrive after this node has lost and regained the leadership.
+    /// The number of the last round of port probes for any suspected crash. It is kept here because
+    /// a late result can arrive after this node has lost and regained the Raft leadership.
     pub(super) last_round: u64,
     /// The probes that the node has yet to pass to the network layer.
     pub outgoing_probes: Vec<PortProbe>,
 }
 
 impl PortProber {
-    /// When the next scheduled baseline probe is due.
+    /// When the next scheduled connection attempt to a broker's listener is due.
     #[must_use]
     pub fn due(&self) -> Instant {
         self.schedule
@@ -133,8 +137,9 @@ impl PortProber {
         self.due().min(self.next_standby_scan_at) <= now
     }
 
-    /// Schedules and queues baseline probes on a standby controller. It gets no heartbeats, so it
-    /// finds the unfenced brokers in the metadata.
+    /// On a standby controller, schedules and queues the probes that find out which broker
+    /// listeners are reachable. A standby gets no heartbeats, so it finds the unfenced brokers in
+    /// the metadata.
     pub fn run_as_standby(&mut self, view: &View<'_>) {
         let now = view.now.instant;
         if self.next_standby_scan_at <= now {
@@ -145,7 +150,7 @@ impl PortProber {
                 .values()
                 .filter(|broker| !broker.fenced)
             {
-                self.schedule_baseline_probes(view, broker);
+                self.schedule_reachability_probes(view, broker);
             }
         }
         self.run_timers(view);
@@ -153,7 +158,7 @@ impl PortProber {
 
     /// Schedules a probe of each listener of an unfenced `broker` that has not yet accepted a
     /// connection in this broker epoch.
-    pub(super) fn schedule_baseline_probes(&mut self, view: &View<'_>, broker: &Broker) {
+    pub(super) fn schedule_reachability_probes(&mut self, view: &View<'_>, broker: &Broker) {
         let id = broker.id;
         if self
             .brokers
@@ -169,9 +174,12 @@ impl PortProber {
         let Some(known) = self.brokers.get_mut(&id) else {
             return;
         };
-        let has_any_accepted = known.listeners.iter().any(ListenerBaseline::has_accepted);
+        let has_any_accepted = known
+            .listeners
+            .iter()
+            .any(ListenerReachability::has_accepted);
         for (listener_index, listener) in known.listeners.iter_mut().enumerate() {
-            let is_given_up = has_any_accepted && listener.attempts >= BASELINE_ATTEMPTS_MAX;
+            let is_given_up = has_any_accepted && listener.attempts >= REACHABILITY_PROBES_MAX;
             if listener.has_accepted()
                 || is_given_up
                 || listener.is_pending
@@ -181,20 +189,22 @@ impl PortProber {
             }
 
             listener.is_pending = true;
-            self.last_slot_at = self
-                .last_slot_at
+            self.last_scheduled_at = self
+                .last_scheduled_at
                 .plus_ms(PROBE_SPACING_MS)
                 .max(view.now.instant);
-            let backoff_ms = FIRST_BACKOFF_MS << listener.attempts.min(BACKOFF_DOUBLINGS_MAX);
+            let backoff_ms =
+                FIRST_PROBE_BACKOFF_MS << listener.attempts.min(PROBE_BACKOFF_DOUBLINGS_MAX);
             self.schedule.insert(ScheduledProbe {
-                due: self.last_slot_at.plus_ms(backoff_ms),
+                due: self.last_scheduled_at.plus_ms(backoff_ms),
                 broker: id,
                 listener_index,
             });
         }
     }
 
-    /// Queues the baseline probes that are due, and cancels those that are no longer needed.
+    /// Queues the connection attempts to listeners that are due, and cancels those that are no
+    /// longer needed.
     pub(super) fn run_timers(&mut self, view: &View<'_>) {
         while self.due() <= view.now.instant {
             let Some(scheduled) = self.schedule.pop_first() else {
@@ -205,7 +215,7 @@ impl PortProber {
             };
 
             let listener = &mut known.listeners[scheduled.listener_index];
-            listener.is_pending = unfenced_target(view, &listener.probe).is_some()
+            listener.is_pending = probed_broker_if_unfenced(view, &listener.probe).is_some()
                 && SafeguardPolicy::of(view).detects_crashes();
             if listener.is_pending {
                 self.outgoing_probes.push(listener.probe.clone());
@@ -213,8 +223,8 @@ impl PortProber {
         }
     }
 
-    /// Records the result of a baseline probe, and schedules another attempt if one is needed. The
-    /// result of a probe from a crash investigation is not recorded.
+    /// Records whether a running broker's listener has accepted a connection, and schedules another
+    /// attempt if one is needed. The result of a probe for a suspected crash is not recorded.
     pub fn on_baseline_result(&mut self, view: &View<'_>, mut probe: PortProbe, state: PortState) {
         // Without its address, the probe equals the stored one from which it was cloned.
         let address = probe.address.take();
@@ -233,8 +243,8 @@ impl PortProber {
             listener.attempts = listener.attempts.saturating_add(1);
         }
 
-        if let Some(broker) = unfenced_target(view, &probe) {
-            self.schedule_baseline_probes(view, broker);
+        if let Some(broker) = probed_broker_if_unfenced(view, &probe) {
+            self.schedule_reachability_probes(view, broker);
         }
     }
 
@@ -243,7 +253,7 @@ impl PortProber {
     }
 
     /// A probe for each listener of `broker` that has accepted a connection in this broker epoch.
-    pub(super) fn accepted_probes<'a>(
+    pub(super) fn probes_of_reachable_listeners<'a>(
         &'a self,
         broker: &Broker,
     ) -> impl Iterator<Item = &'a PortProbe> + use<'a> {
@@ -256,21 +266,21 @@ impl PortProber {
             .map(|listener| &listener.probe)
     }
 
-    /// The unfenced brokers whose listeners have all failed their baseline probes, each with the
-    /// `host:port` of its first listener.
+    /// The unfenced brokers none of whose listeners has accepted a connection after repeated
+    /// attempts, each with the `host:port` of its first listener.
     pub(in crate::controller::safeguards) fn unreachable_brokers(
         &self,
         view: &View<'_>,
     ) -> impl Iterator<Item = (NodeId, String)> {
-        let has_failed = |listener: &ListenerBaseline| {
-            !listener.has_accepted() && listener.attempts >= BASELINE_ATTEMPTS_MAX
+        let has_failed = |listener: &ListenerReachability| {
+            !listener.has_accepted() && listener.attempts >= REACHABILITY_PROBES_MAX
         };
         self.brokers
             .values()
             .filter(move |known| known.listeners.iter().all(has_failed))
             .filter_map(|known| Some(&known.listeners.first()?.probe))
             .filter(|probe| {
-                unfenced_target(view, probe).is_some()
+                probed_broker_if_unfenced(view, probe).is_some()
                     && SafeguardPolicy::of(view).detects_crashes()
             })
             .map(|probe| {
@@ -283,7 +293,7 @@ impl PortProber {
 }
 
 /// The broker that `probe` is aimed at, if it is unfenced and still has the probe's broker epoch.
-fn unfenced_target<'a>(view: &View<'a>, probe: &PortProbe) -> Option<&'a Broker> {
+fn probed_broker_if_unfenced<'a>(view: &View<'a>, probe: &PortProbe) -> Option<&'a Broker> {
     view.image
         .broker(probe.broker)
         .filter(|broker| broker.epoch == probe.epoch && !broker.fenced)

@@ -1,7 +1,7 @@
 //! Evaluates a waiting election against the current metadata and configs: its deadline, its
 //! candidates, its verdict, and the record that elects the winner.
 
-use super::deadlines::ReplicaDeadlines;
+use super::deadlines::ReplicaAnswerDeadlines;
 use super::gate::BrokerHistory;
 use super::verdict::{CandidateReplica, ComparisonVerdict, ElectionCandidates};
 use super::waiting_election::WaitingElection;
@@ -11,24 +11,26 @@ use crate::controller::partitions::leaders::ElectionConfigs;
 use crate::controller::partitions::partition_change::Change;
 use crate::controller::partitions::rules::Rules;
 use crate::controller::safeguards::SafeguardPolicy;
-use crate::controller::safeguards::broker_access::BrokerAccess;
-use crate::controller::safeguards::replaced_disks::PendingDirectoryReports;
+use crate::controller::safeguards::broker_access::BrokerLogQueries;
+use crate::controller::safeguards::replaced_disks::PendingDirectoryAssignments;
 use crate::image::FoundPartition;
 use crate::records::VersionedRecord;
 use crate::types::{Instant, NodeId, Uuid};
 
-/// How long an election awaits no answers after a broker has denied us a permission on its topic.
-/// An election that is still on hold by then repeats its queries.
-const DENIAL_BACKOFF_MS: u64 = 60_000;
+/// How long an election stops waiting for log queries after a broker has denied us an ACL on its
+/// topic. An election that a replaced disk still blocks by then repeats its queries.
+const ACL_DENIAL_BACKOFF_MS: u64 = 60_000;
 
-/// Whether a waiting election still applies to its partition.
+/// Whether an election that waits for a log comparison still applies to its partition, or must
+/// start over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum WaitValidity {
+pub(super) enum DeferredElectionValidity {
     Valid,
     MustStartOver,
 }
 
-/// Evaluates waiting elections against the metadata and the configs of one moment.
+/// Evaluates the elections that wait for a log comparison, against the current metadata and
+/// configs.
 pub(in crate::controller) struct LogComparator<'a> {
     pub(super) view: &'a View<'a>,
     /// The value of `kraftd.election.compare.ms`, or its default; 0 if comparisons are off.
@@ -38,13 +40,13 @@ pub(in crate::controller) struct LogComparator<'a> {
     waits_for_all_replicas: bool,
     rules: Rules<'a>,
     election_configs: ElectionConfigs<'a>,
-    directory_reports: &'a PendingDirectoryReports,
+    directory_assignments: &'a PendingDirectoryAssignments,
 }
 
 impl<'a> LogComparator<'a> {
     pub(in crate::controller) fn new(
         view: &'a View<'a>,
-        directory_reports: &'a PendingDirectoryReports,
+        directory_assignments: &'a PendingDirectoryAssignments,
     ) -> Self {
         let policy = SafeguardPolicy::of(view);
         Self {
@@ -53,35 +55,41 @@ impl<'a> LogComparator<'a> {
             waits_for_all_replicas: policy.has_explicit_compare_ms(),
             rules: Rules::new(policy),
             election_configs: ElectionConfigs::new(view),
-            directory_reports,
+            directory_assignments,
         }
     }
 
-    /// If the replica on broker `id` is on hold because of a replaced disk, the new directory that
-    /// the broker has reported for it.
-    pub(super) fn held_directory(&self, found: FoundPartition<'_>, id: i32) -> Option<Uuid> {
+    /// If the replica on broker `id` is kept offline because of a replaced disk, the new directory
+    /// that the broker has named for it in AssignReplicasToDirs.
+    pub(super) fn refused_new_directory(&self, found: FoundPartition<'_>, id: i32) -> Option<Uuid> {
         let directory =
-            self.directory_reports
-                .reported_directory(self.view.image, found, NodeId(id))?;
+            self.directory_assignments
+                .requested_directory(self.view.image, found, NodeId(id))?;
         let is_online = self.rules.image.has_online_replica(found.state, id);
         (!is_online).then_some(directory)
     }
 
-    /// Whether a waiting election keeps broker `old` as Kafka's choice, when Kafka would now elect
-    /// `new`. It does while `old` can lead. A replica on hold yields only to an online replica.
-    pub(super) fn keeps_old_choice(&self, found: FoundPartition<'_>, old: i32, new: i32) -> bool {
-        let is_on_hold = |id| self.held_directory(found, id).is_some();
+    /// Whether a deferred election keeps broker `old` as its default winner, when Kafka would now
+    /// elect `new`. It does while `old` can lead. A replica that is offline for a replaced disk
+    /// yields only to an online replica.
+    pub(super) fn keeps_previous_default_winner(
+        &self,
+        found: FoundPartition<'_>,
+        old: i32,
+        new: i32,
+    ) -> bool {
+        let is_on_hold = |id| self.refused_new_directory(found, id).is_some();
         self.rules.image.may_lead(found.state, old)
             || (self.rules.image.is_active(old) && is_on_hold(old) && is_on_hold(new))
     }
 
     /// Adjusts the deadline of `election` to the current metadata and configs, and tells whether
     /// the election still applies.
-    pub(super) fn refresh_deadline(
+    pub(super) fn revalidate_and_update_deadline(
         &self,
         found: FoundPartition<'_>,
         election: &mut WaitingElection,
-    ) -> WaitValidity {
+    ) -> DeferredElectionValidity {
         let partition = found.state;
         let now = self.view.now.instant;
 
@@ -89,11 +97,12 @@ impl<'a> LogComparator<'a> {
             && !election.is_requested
             && !self.election_configs.allows_unclean(found.topic);
         if is_forbidden_unclean || partition.leader_epoch() != election.leader_epoch {
-            return WaitValidity::MustStartOver;
+            return DeferredElectionValidity::MustStartOver;
         }
 
-        // While the replica of Kafka's choice is offline, the election is on hold. The base wait
-        // begins when the hold ends. A client's request cannot wait without a deadline.
+        // While the replica that Kafka would elect is offline, the election has no deadline; its
+        // timeout starts when that replica is online. An ElectLeaders request cannot wait without a
+        // deadline.
         if !self
             .rules
             .image
@@ -101,30 +110,32 @@ impl<'a> LogComparator<'a> {
         {
             election.deadline = Instant::NEVER;
             return if self.base_wait_ms > 0 && !election.is_requested {
-                WaitValidity::Valid
+                DeferredElectionValidity::Valid
             } else {
-                WaitValidity::MustStartOver
+                DeferredElectionValidity::MustStartOver
             };
         }
 
-        // An operator who raises the time needs it from now on, for example to restart a broker.
+        // If the operator raises `kraftd.election.compare.ms`, for example to restart a broker, the
+        // new timeout counts from now.
         let full_wait_from_now = now.plus_ms(self.base_wait_ms);
         let previous_wait_ms = std::mem::replace(&mut election.base_wait_ms, self.base_wait_ms);
         if previous_wait_ms < self.base_wait_ms && !election.is_requested {
             election.deadline = full_wait_from_now;
         }
 
-        // An operator can also shorten a long wait.
+        // Lowering `kraftd.election.compare.ms` also shortens the wait of this election.
         election.deadline = election.deadline.min(full_wait_from_now);
-        WaitValidity::Valid
+        DeferredElectionValidity::Valid
     }
 
-    /// The replicas among which `election` chooses, with their answers so far. `None` if Kafka's
-    /// choice is no longer a replica on a registered broker.
+    /// The replicas among which `election` chooses, with what each has answered about its log.
+    /// `None` if the replica that Kafka would elect is no longer in the partition, or its broker is
+    /// unregistered.
     pub(super) fn candidates<'e>(
         &self,
         history: &BrokerHistory,
-        access: &BrokerAccess,
+        access: &BrokerLogQueries,
         found: FoundPartition<'_>,
         election: &'e WaitingElection,
     ) -> Option<ElectionCandidates<'e>> {
@@ -133,9 +144,9 @@ impl<'a> LogComparator<'a> {
         let partition = found.state;
         let is_denied = election
             .denied_at
-            .is_some_and(|at| now.since(at) < DENIAL_BACKOFF_MS);
+            .is_some_and(|at| now.since(at) < ACL_DENIAL_BACKOFF_MS);
         let awaits_all_replicas = self.waits_for_all_replicas || election.is_on_hold();
-        let deadlines = ReplicaDeadlines {
+        let deadlines = ReplicaAnswerDeadlines {
             view,
             access,
             found,
@@ -147,8 +158,8 @@ impl<'a> LogComparator<'a> {
         let replicas = partition.replicas().iter().filter_map(|&id| {
             let broker = view.image.broker(NodeId(id))?;
             let is_online = self.rules.image.has_online_replica(partition, id);
-            let can_lead =
-                broker.is_active() && (is_online || self.held_directory(found, id).is_some());
+            let can_lead = broker.is_active()
+                && (is_online || self.refused_new_directory(found, id).is_some());
             let has_time_left = if awaits_all_replicas {
                 now < election.deadline
             } else {
@@ -176,15 +187,15 @@ impl<'a> LogComparator<'a> {
         candidates: &ElectionCandidates<'_>,
     ) -> ComparisonVerdict {
         if election.is_on_hold() {
-            candidates.verdict_on_hold()
+            candidates.verdict_with_replaced_disk()
         } else {
             candidates.verdict(election.choice.claim)
         }
     }
 
-    /// The record that elects `leader`. It is that of a clean election if Kafka could elect this
-    /// replica cleanly, and else that of an unclean one. It also assigns a held replica's
-    /// directory.
+    /// The record that elects `leader`: a clean election if Kafka could elect this replica cleanly,
+    /// and else an unclean one. If the replica was kept offline for a replaced disk, the record
+    /// also assigns its new directory.
     pub(super) fn election_record(
         &self,
         found: FoundPartition<'a>,
@@ -196,7 +207,7 @@ impl<'a> LogComparator<'a> {
             .may_lead(&is_leader)
             .election(Election::Unclean);
 
-        match self.held_directory(found, leader) {
+        match self.refused_new_directory(found, leader) {
             Some(directory) => change.directory(leader, directory).ungated_record(),
             None => change.ungated_record(),
         }
@@ -204,7 +215,7 @@ impl<'a> LogComparator<'a> {
 
     /// The change that runs the partition's election from the start. Kafka may choose another
     /// replica now, and that election may wait for a comparison in turn.
-    pub(super) fn fresh_election(&self, found: FoundPartition<'a>) -> Change<'a> {
+    pub(super) fn restarted_election(&self, found: FoundPartition<'a>) -> Change<'a> {
         let config = self.election_configs.of_topic(found.topic);
         Change::new(self.rules, found, config.min_isr).election(config.election)
     }

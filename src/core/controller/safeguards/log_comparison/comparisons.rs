@@ -3,27 +3,29 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use super::comparator::{LogComparator, WaitValidity};
+use super::comparator::{DeferredElectionValidity, LogComparator};
 use super::ending::report_comparison;
-use super::gate::{BrokerHistory, ComparisonGate, DeferredElection, SuspectShutdown};
+use super::gate::{BrokerHistory, ComparisonGate, DeferredElection, PossiblyUncleanShutdown};
 use super::verdict::ComparisonVerdict;
 use super::waiting_election::WaitingElection;
-use crate::controller::safeguards::broker_access::{AnswerState, BrokerAccess};
+use crate::controller::safeguards::broker_access::{BrokerLogQueries, LogAnswerState};
 use crate::controller::safeguards::{DecisionDraft, SafeguardPolicy};
 use crate::controller::{Settings, View};
 use crate::image::{Broker, Image, PartitionKey, ScanPosition};
 use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, Wanted};
 use crate::types::{BrokerNote, Instant, NodeId, Note, NoteKind};
 
-/// The shortest interval between two periodic checks of all waiting elections.
-const SWEEP_INTERVAL_MS: u64 = 100;
-/// The interval between those checks grows by a millisecond for this many waiting elections.
-const ELECTIONS_PER_EXTRA_MS: usize = 200;
-/// The limit on the status notes about waiting elections, and on those about brokers that we cannot
-/// query.
+/// The shortest interval between two periodic checks of all elections that wait for a log
+/// comparison.
+const ELECTION_RECHECK_INTERVAL_MS: u64 = 100;
+/// The interval between the periodic checks of all deferred elections grows by a millisecond for
+/// this many such elections.
+const ELECTIONS_PER_EXTRA_RECHECK_MS: usize = 200;
+/// How many deferred elections, and how many brokers that we cannot query, are reported to `kraftd
+/// status`.
 const TEXT_NOTES_MAX: usize = 10;
-/// The limit on the status notes that name a broker whose answer is awaited. They have no text.
-const AWAITED_NOTES_MAX: usize = 200;
+/// How many brokers are reported to `kraftd status` as owing an answer to a log comparison.
+const AWAITED_BROKER_NOTES_MAX: usize = 200;
 
 /// Counts the elections that have taken place after a log comparison, for the metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -37,21 +39,22 @@ pub struct ComparisonCounts {
 
 /// Who writes the records of an election once its comparison has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::controller) enum ElectionWriter {
-    /// The code that is checking the election now.
+pub(in crate::controller) enum ElectionRecordWriter {
+    /// The caller of `advance_election` writes the records at once.
     Caller,
     /// The ElectLeaders request that waits for the election, so the audit log names its client.
     PendingRequest,
 }
 
-/// Groups waiting elections for `kraftd status`, which shows one example of each group.
+/// The key by which `kraftd status` groups the elections that wait for a log comparison. It shows
+/// one example partition of each group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct ElectionGroup {
+struct ElectionStatusGroup {
     kafka_choice: NodeId,
     is_on_hold: bool,
 }
 
-impl ElectionGroup {
+impl ElectionStatusGroup {
     fn containing(election: &WaitingElection) -> Self {
         Self {
             kafka_choice: NodeId(election.choice.broker),
@@ -67,18 +70,18 @@ pub(crate) struct LogComparisons {
     is_disabled: bool,
     session_ms: u64,
     waiting: BTreeMap<PartitionKey, WaitingElection>,
-    /// The partitions whose waiting elections the next steps will check.
+    /// The partitions whose deferred elections the next controller steps will check.
     check_queue: VecDeque<PartitionKey>,
     /// When all waiting elections are next added to `check_queue`.
     next_sweep_at: Instant,
-    /// Our access to the brokers. The log comparison checks the credentials, and the detection of
-    /// sick brokers relies on the result too.
-    pub(in crate::controller::safeguards) access: BrokerAccess,
-    example_partitions: BTreeMap<ElectionGroup, PartitionKey>,
+    /// Whether we can query each broker's logs. The log comparison checks the credentials, and the
+    /// detection of sick brokers relies on the result too.
+    pub(in crate::controller::safeguards) access: BrokerLogQueries,
+    example_partitions: BTreeMap<ElectionStatusGroup, PartitionKey>,
     /// For each broker whose answer was missing, one partition whose election has waited for it.
     awaited_by: BTreeMap<NodeId, PartitionKey>,
-    /// For each broker with a suspect shutdown, where its last heartbeat found a leaderless
-    /// partition that has it in the ISR. The search at the next heartbeat starts there.
+    /// For each broker that may have shut down uncleanly, where its last heartbeat found a
+    /// leaderless partition that has it in the ISR. The search at the next heartbeat starts there.
     leaderless_scan_positions: BTreeMap<NodeId, ScanPosition>,
     counts: ComparisonCounts,
 }
@@ -92,7 +95,9 @@ impl LogComparisons {
         let mut history = BrokerHistory::default();
         if may_inherit_elections {
             let ids = image.brokers().keys();
-            history.suspect_shutdowns = ids.map(|id| (*id, SuspectShutdown::Unknown)).collect();
+            history.suspect_shutdowns = ids
+                .map(|id| (*id, PossiblyUncleanShutdown::Unknown))
+                .collect();
         }
 
         // The previous controller may have waited for a fenced broker whose next heartbeat is still
@@ -102,7 +107,7 @@ impl LogComparisons {
         } else {
             now
         };
-        let mut access = BrokerAccess::default();
+        let mut access = BrokerLogQueries::default();
         for broker in image.brokers().values() {
             if broker.fenced {
                 access.starting_until.insert(broker.id, starting_until);
@@ -126,12 +131,14 @@ impl LogComparisons {
         }
     }
 
-    /// Turns log comparison off, whatever the configs say. A rehearsal has no brokers to query.
+    /// Turns log comparison off, whatever the configs say, for a controller that only rehearses
+    /// requests and has no brokers to query.
     pub(in crate::controller) const fn disable(&mut self) {
         self.is_disabled = true;
     }
 
-    /// The gate that defers elections in one decision, or `None` after [`Self::disable`].
+    /// The check that tells which elections must wait for a log comparison, or `None` after
+    /// [`Self::disable`].
     pub(in crate::controller) fn gate<'a>(&self, view: &View<'a>) -> Option<ComparisonGate<'a>> {
         (!self.is_disabled).then(|| ComparisonGate {
             image: view.image,
@@ -177,12 +184,13 @@ impl LogComparisons {
             .retain(|id, _| history.suspect_shutdowns.contains_key(id));
         self.access.retain_registered(view);
 
-        // A clean shutdown settles an unknown one, but does not undo an earlier crash.
+        // A clean shutdown clears a broker whose earlier shutdown is unknown, but not one that is
+        // known to have crashed.
         if !was_clean_shutdown {
             history
                 .suspect_shutdowns
-                .insert(id, SuspectShutdown::Unclean);
-        } else if history.suspect_shutdowns.get(&id) == Some(&SuspectShutdown::Unknown) {
+                .insert(id, PossiblyUncleanShutdown::Unclean);
+        } else if history.suspect_shutdowns.get(&id) == Some(&PossiblyUncleanShutdown::Unknown) {
             history.suspect_shutdowns.remove(&id);
         }
         self.on_broker_starting(view, id);
@@ -208,10 +216,11 @@ impl LogComparisons {
         }
     }
 
-    /// Called for each heartbeat of an active broker. Forgets its suspect shutdown once that can no
-    /// longer matter, and checks our access to the broker.
+    /// Called for each heartbeat of an active broker. Forgets its unclean or unknown shutdown once
+    /// no election depends on it, and checks our credentials and ACLs on the broker.
     pub(in crate::controller) fn on_active_heartbeat(&mut self, view: &View<'_>, broker: &Broker) {
-        // A suspect shutdown matters for as long as a leaderless partition has the broker in sync.
+        // An unclean or unknown shutdown matters for as long as the broker is in the ISR of a
+        // leaderless partition.
         if self.history.suspect_shutdowns.contains_key(&broker.id) {
             let from = self
                 .leaderless_scan_positions
@@ -227,13 +236,13 @@ impl LogComparisons {
         }
 
         if !self.is_disabled && SafeguardPolicy::of(view).sends_queries() {
-            self.access.check_access(view, broker);
+            self.access.check_credentials_and_acls(view, broker);
         }
     }
 
     /// Makes a `deferred` election wait for a log comparison, or merges it into the one that waits
     /// for the same partition already.
-    pub(in crate::controller) fn start_waiting(
+    pub(in crate::controller) fn start_waiting_for_comparison(
         &mut self,
         comparator: &LogComparator<'_>,
         deferred: DeferredElection,
@@ -243,7 +252,10 @@ impl LogComparisons {
             return;
         };
         let new_choice = deferred.choice.broker;
-        let deadline = if comparator.held_directory(found, new_choice).is_some() {
+        let deadline = if comparator
+            .refused_new_directory(found, new_choice)
+            .is_some()
+        {
             Instant::NEVER
         } else {
             view.now.instant.plus_ms(comparator.base_wait_ms)
@@ -252,11 +264,16 @@ impl LogComparisons {
         let previous = self.waiting.remove(&deferred.key);
         let previous = previous.filter(|previous| previous.leader_epoch == deferred.leader_epoch);
         let mut election = match previous {
-            // Kafka's choice stays fixed while it runs, since Kafka would have elected it by now.
+            // Keep the replica that Kafka would have elected first while it runs, since it would be
+            // the leader by now.
             Some(previous)
-                if comparator.keeps_old_choice(found, previous.choice.broker, new_choice) =>
+                if comparator.keeps_previous_default_winner(
+                    found,
+                    previous.choice.broker,
+                    new_choice,
+                ) =>
             {
-                // If the election was on hold until now, this starts its base wait.
+                // If a replaced disk has blocked the election until now, this starts its timeout.
                 let deadline = previous.deadline.min(deadline);
                 WaitingElection {
                     deadline,
@@ -297,7 +314,8 @@ impl LogComparisons {
         };
 
         if query.wanted != Wanted::Extents {
-            self.access.on_monitor_answer(view, broker, answer);
+            self.access
+                .on_sick_broker_query_answer(view, broker, answer);
             return;
         }
         self.access.on_comparison_answer(view, broker, answer);
@@ -334,9 +352,9 @@ impl LogComparisons {
         self.queue_queries(view);
     }
 
-    /// Checks the next batch of waiting elections, and adds the records of those that end to
-    /// `draft`. With `has_pending_requests`, requested elections are left to their ElectLeaders
-    /// requests.
+    /// Checks the next batch of elections that wait for a log comparison, and adds the records of
+    /// those that end to `draft`. With `has_pending_requests`, an election that a client has
+    /// requested is left to its ElectLeaders request.
     pub(in crate::controller) fn step(
         &mut self,
         comparator: &LogComparator<'_>,
@@ -345,7 +363,7 @@ impl LogComparisons {
     ) {
         let view = comparator.view;
 
-        // With an empty queue, this step is due because the next sweep begins.
+        // An empty queue means that the periodic check of all deferred elections is due.
         if self.check_queue.is_empty() {
             self.check_queue = self.waiting.keys().copied().collect();
             self.example_partitions
@@ -361,16 +379,16 @@ impl LogComparisons {
             };
             let writer = if has_pending_requests && self.has_requested_election(key, Instant::NEVER)
             {
-                ElectionWriter::PendingRequest
+                ElectionRecordWriter::PendingRequest
             } else {
-                ElectionWriter::Caller
+                ElectionRecordWriter::Caller
             };
             self.advance_election(comparator, key, writer, draft);
         }
 
         if self.check_queue.is_empty() && !self.waiting.is_empty() {
-            let interval_ms =
-                SWEEP_INTERVAL_MS + (self.waiting.len() / ELECTIONS_PER_EXTRA_MS) as u64;
+            let interval_ms = ELECTION_RECHECK_INTERVAL_MS
+                + (self.waiting.len() / ELECTIONS_PER_EXTRA_RECHECK_MS) as u64;
             self.next_sweep_at = self
                 .next_sweep_at
                 .min(view.now.instant.plus_ms(interval_ms));
@@ -390,13 +408,14 @@ impl LogComparisons {
             .is_some_and(|election| election.is_requested && election.deadline <= latest_deadline)
     }
 
-    /// Checks the waiting election of one partition. If it lacks answers, plans their queries. If
-    /// it can end, and `writer` is the caller, adds its records to `draft` and forgets it.
+    /// Checks the deferred election of one partition, and plans the log queries that it still
+    /// needs. If it can end, and `writer` is the caller, adds its records to `draft` and forgets
+    /// it.
     pub(in crate::controller) fn advance_election(
         &mut self,
         comparator: &LogComparator<'_>,
         key: PartitionKey,
-        writer: ElectionWriter,
+        writer: ElectionRecordWriter,
         draft: &mut DecisionDraft<'_>,
     ) {
         let view = comparator.view;
@@ -413,11 +432,11 @@ impl LogComparisons {
             return;
         };
 
-        let candidates = match comparator.refresh_deadline(found, election) {
-            WaitValidity::Valid => {
+        let candidates = match comparator.revalidate_and_update_deadline(found, election) {
+            DeferredElectionValidity::Valid => {
                 comparator.candidates(&self.history, &self.access, found, election)
             }
-            WaitValidity::MustStartOver => None,
+            DeferredElectionValidity::MustStartOver => None,
         };
         let evaluated = candidates
             .map(|candidates| (LogComparator::verdict(election, &candidates), candidates));
@@ -440,16 +459,18 @@ impl LogComparisons {
                     self.next_sweep_at = self.next_sweep_at.min(election.deadline);
                 }
                 self.example_partitions
-                    .insert(ElectionGroup::containing(election), key);
+                    .insert(ElectionStatusGroup::containing(election), key);
                 return;
             }
-            _ if writer == ElectionWriter::PendingRequest => return,
+            _ if writer == ElectionRecordWriter::PendingRequest => return,
             Some((ComparisonVerdict::StartOver, _)) | None => {
-                draft.add_election(comparator.fresh_election(found));
+                draft.add_election(comparator.restarted_election(found));
             }
             Some((verdict, candidates)) => {
                 let (leader, proof) = match verdict {
-                    ComparisonVerdict::ElectRival { broker, proof } => (broker, Some(proof)),
+                    ComparisonVerdict::ElectBetterReplica { broker, proof } => {
+                        (broker, Some(proof))
+                    }
                     _ => (candidates.choice.broker, None),
                 };
 
@@ -472,14 +493,14 @@ impl LogComparisons {
         self.waiting.remove(&key);
     }
 
-    /// Turns the planned questions of the elections that still wait into outgoing queries.
+    /// Builds the outgoing log queries for the elections that still wait for a log comparison.
     fn queue_queries(&mut self, view: &View<'_>) {
         self.access
             .queue_queries(view, |broker, key| match self.waiting.get(&key) {
                 Some(election) if self.history.can_query(view.settings, broker) => election
                     .answer_of(broker)
-                    .map_or(AnswerState::Unanswered, AnswerState::Answered),
-                _ => AnswerState::NotNeeded,
+                    .map_or(LogAnswerState::Unanswered, LogAnswerState::Answered),
+                _ => LogAnswerState::NotNeeded,
             });
     }
 
@@ -516,7 +537,7 @@ impl LogComparisons {
                 let election = self.waiting.get(key)?;
                 let candidates =
                     comparator.candidates(&self.history, &self.access, found, election)?;
-                let is_still_in_group = ElectionGroup::containing(election) == *group;
+                let is_still_in_group = ElectionStatusGroup::containing(election) == *group;
                 is_still_in_group.then(|| BrokerNote {
                     broker: group.kafka_choice,
                     note: Note::Comparison {
@@ -539,13 +560,13 @@ impl LogComparisons {
             .values()
             .filter(move |broker| broker.is_active() && sends_queries)
             .filter_map(move |broker| {
-                let (kind, text) = self.access.access_problem(view, broker)?;
+                let (kind, text) = self.access.log_query_problem(view, broker)?;
                 Some(BrokerNote::plain(broker.id, kind, text))
             });
 
         examples
             .take(TEXT_NOTES_MAX)
-            .chain(awaited.take(AWAITED_NOTES_MAX))
+            .chain(awaited.take(AWAITED_BROKER_NOTES_MAX))
             .chain(access_problems.take(TEXT_NOTES_MAX))
     }
 }

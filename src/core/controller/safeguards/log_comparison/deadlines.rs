@@ -13,30 +13,31 @@
 
 use super::waiting_election::WaitingElection;
 use crate::controller::View;
-use crate::controller::safeguards::broker_access::BrokerAccess;
+use crate::controller::safeguards::broker_access::BrokerLogQueries;
 use crate::image::{Broker, FoundPartition};
 use crate::types::{Instant, NodeId};
 
-/// The time that a newly unfenced broker gets for authentication and its first answers, in
-/// multiples of the base wait of 5 s.
-const WARM_UP_BASE_WAITS: u64 = 12;
-/// The longest that any election waits, in multiples of the base wait of 5 s.
-const BASE_WAITS_MAX: u64 = 60;
+/// The time that a newly unfenced broker gets for authentication and its first answers to log
+/// queries, in multiples of the default log comparison timeout of 5 s.
+const UNFENCED_BROKER_WAIT_FACTOR: u64 = 12;
+/// The longest that any election waits for a log comparison, in multiples of the default timeout of
+/// 5 s.
+const ELECTION_WAIT_FACTOR_MAX: u64 = 60;
 
-/// The deadlines of one waiting election for each of its replicas, as they apply while
+/// Decides how long one deferred election waits for each replica to answer its log query, while
 /// `kraftd.election.compare.ms` is not set.
-pub(super) struct ReplicaDeadlines<'a> {
+pub(super) struct ReplicaAnswerDeadlines<'a> {
     pub view: &'a View<'a>,
-    pub access: &'a BrokerAccess,
+    pub access: &'a BrokerLogQueries,
     pub found: FoundPartition<'a>,
     pub election: &'a WaitingElection,
     pub base_wait_ms: u64,
-    /// Whether the topic allows unclean elections. It has then chosen availability, and gets no
-    /// extended wait.
+    /// Whether the topic allows unclean elections. It has then chosen availability, so its
+    /// elections wait no longer for brokers that have just restarted.
     pub allows_unclean: bool,
 }
 
-impl ReplicaDeadlines<'_> {
+impl ReplicaAnswerDeadlines<'_> {
     /// Whether the election still waits for an answer of `broker`. `can_lead` says whether that
     /// broker is active, and has the replica in one of its directories.
     pub(super) fn is_awaited(&self, broker: &Broker, can_lead: bool) -> bool {
@@ -49,40 +50,43 @@ impl ReplicaDeadlines<'_> {
         let is_starting = self.access.is_starting(self.view, broker.id);
 
         if can_lead && self.election.answer_of(broker).is_some() {
-            // The broker has answered once, but a proof can need follow-up questions.
-            is_in_base_wait || self.has_time_for_proof()
+            // The broker has answered once, but proving which log is better can need follow-up
+            // queries.
+            is_in_base_wait || self.awaits_follow_ups()
         } else if can_lead {
             is_in_base_wait || (self.may_extend_wait() && self.is_warming_up(broker))
         } else if image.has_online_replica(self.found.state, broker.id.0) {
             // The broker is not active, but may be loading its logs.
             is_starting
-                && (is_in_base_wait || (self.may_extend_wait() && !self.has_running_rival()))
+                && (is_in_base_wait || (self.may_extend_wait() && !self.can_other_replica_lead()))
         } else {
             // The broker has lost the replica's directory. But its new disk may be a copy, and so
-            // have more messages than the new disk of Kafka's choice.
+            // have more messages than the new disk of the replica that Kafka would elect.
             is_in_base_wait
                 && (broker.is_active() || is_starting)
                 && image.is_blank(self.found, self.election.choice.broker)
         }
     }
 
-    /// The time at which the election will have waited for `count` base waits.
+    /// The time at which the election will have waited for `count` times the log comparison
+    /// timeout.
     fn end_of_base_waits(&self, count: u64) -> Instant {
         self.election
             .deadline
             .plus_ms((count - 1) * self.base_wait_ms)
     }
 
-    /// Whether the election may wait beyond the base wait for brokers that warm up or load logs.
+    /// Whether the election may wait beyond the log comparison timeout for brokers that were just
+    /// unfenced, or still load their logs.
     fn may_extend_wait(&self) -> bool {
         !self.election.is_requested
             && !self.allows_unclean
-            && self.view.now.instant < self.end_of_base_waits(BASE_WAITS_MAX)
+            && self.view.now.instant < self.end_of_base_waits(ELECTION_WAIT_FACTOR_MAX)
     }
 
     /// Whether `broker` was unfenced so recently that it may not be able to answer yet.
     fn is_warming_up(&self, broker: &Broker) -> bool {
-        let warm_up_ms = WARM_UP_BASE_WAITS * self.base_wait_ms;
+        let warm_up_ms = UNFENCED_BROKER_WAIT_FACTOR * self.base_wait_ms;
         let unfenced_at = self.access.unfenced_period(broker.id).unfenced_at;
         unfenced_at.is_some_and(|at| self.view.now.instant.since(at) < warm_up_ms)
     }
@@ -93,16 +97,18 @@ impl ReplicaDeadlines<'_> {
         if broker.fenced {
             period.is_unresponsive
         } else if self.is_warming_up(broker) {
-            // Queries can fail during most of a warm-up, so only the previous period counts.
+            // Queries can fail for most of the first minute after an unfencing, so judge the broker
+            // by its previous unfenced period.
             period.was_unresponsive
         } else {
             self.access.is_failing_persistently(self.view, broker)
         }
     }
 
-    /// Whether the election may still wait for the answers to follow-up questions. A proof needs
-    /// facts from two brokers, so both get the longer time if one of them is warming up.
-    fn has_time_for_proof(&self) -> bool {
+    /// Whether the election may still wait for follow-up log queries. Proving which log is better
+    /// needs answers from two brokers, so both get the longer time if one of them was just
+    /// unfenced.
+    fn awaits_follow_ups(&self) -> bool {
         let is_in_second_wait =
             !self.election.is_requested && self.view.now.instant < self.end_of_base_waits(2);
         let has_answered_in_warm_up = |id: &i32| {
@@ -121,12 +127,12 @@ impl ReplicaDeadlines<'_> {
                     .any(has_answered_in_warm_up))
     }
 
-    /// Whether any replica other than Kafka's choice could lead now.
-    fn has_running_rival(&self) -> bool {
+    /// Whether any replica other than the one that Kafka would elect could lead now.
+    fn can_other_replica_lead(&self) -> bool {
         let partition = self.found.state;
-        let is_running_rival = |id: &i32| {
+        let is_other_possible_leader = |id: &i32| {
             *id != self.election.choice.broker && self.view.image.may_lead(partition, *id)
         };
-        partition.replicas().iter().any(is_running_rival)
+        partition.replicas().iter().any(is_other_possible_leader)
     }
 }

@@ -8,8 +8,9 @@ use crate::records::comparison::{Compared, Comparison, Doubt, Standing};
 use crate::records::rescue::{Candidate, Rescue};
 use crate::types::proof::{Proof, prove};
 
-/// Logs a rescue or a possible loss of messages, and returns the record of the comparison, which
-/// precedes the election of `leader`. `proof` is `None` if `leader` is Kafka's choice.
+/// Returns the metadata record that documents the log comparison, and precedes the election of
+/// `leader`. Logs a warning if messages may be lost, or if `leader` is not the replica that Kafka
+/// would elect; only in the latter case is there a `proof`.
 pub(super) fn report_comparison(
     found: FoundPartition<'_>,
     candidates: &ElectionCandidates<'_>,
@@ -60,12 +61,12 @@ pub(super) fn report_comparison(
     let Some(proof) = proof else {
         return comparison.record(None).at(0);
     };
-    let rescue = report_rescue(found, candidates, claim, leader, proof);
+    let rescue = report_overruled_election(found, candidates, claim, leader, proof);
     comparison.record(Some(&rescue)).at(0)
 }
 
-/// Classifies what the comparison has shown about `replica`, relative to the elected `leader` and
-/// to Kafka's `choice`. `kraftd status` derives from this whether messages may have been lost.
+/// Classifies the log of `replica` relative to the elected `leader` and to `choice`, the replica
+/// that Kafka would elect. `kraftd status` derives from this whether messages may have been lost.
 fn classify_replica(
     replica: &CandidateReplica<'_>,
     leader: &CandidateReplica<'_>,
@@ -82,12 +83,14 @@ fn classify_replica(
         };
     };
 
-    // After a rescue, the proof covers the log of Kafka's choice.
+    // The leader's log needs no check. Nor does that of the replica that Kafka would elect: if it
+    // lost, the leader's log was proven better.
     if replica.broker == leader.broker || replica.broker == choice.broker {
         return Standing::Answered;
     }
 
-    // Without a running rival, the election has not waited for the answer of the leader.
+    // If no other replica was running, the election has not waited for the leader's answer about
+    // its log.
     let Some((leader_log, choice_log)) = leader.log.zip(choice.log) else {
         return if replica.can_lead {
             Standing::Answered
@@ -113,8 +116,9 @@ fn classify_replica(
     }
 }
 
-/// Logs that `leader` is elected instead of Kafka's choice, and returns the evidence to record.
-fn report_rescue(
+/// Logs that `leader` is elected instead of the replica that Kafka would elect. Returns both
+/// replicas' answers and the proof, for the metadata record.
+fn report_overruled_election(
     found: FoundPartition<'_>,
     candidates: &ElectionCandidates<'_>,
     claim: Claim,

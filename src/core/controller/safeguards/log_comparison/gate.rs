@@ -14,7 +14,7 @@ use crate::types::{BrokerEpoch, Instant, NodeId};
 
 /// A kind of shutdown after which a broker's logs may have lost their last messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum SuspectShutdown {
+pub(super) enum PossiblyUncleanShutdown {
     Unclean,
     /// The broker registered with an earlier controller, so we do not know how it shut down.
     Unknown,
@@ -26,7 +26,7 @@ pub(super) enum SuspectShutdown {
 pub(super) struct BrokerHistory {
     /// The brokers that may have lost messages in a shutdown. Without ELR, the metadata does not
     /// show this: it keeps such a broker as the last member of an ISR.
-    pub suspect_shutdowns: BTreeMap<NodeId, SuspectShutdown>,
+    pub suspect_shutdowns: BTreeMap<NodeId, PossiblyUncleanShutdown>,
     /// For each broker that has refused the controller's credentials, the epoch in which it did.
     pub refused_in_epoch: BTreeMap<NodeId, BrokerEpoch>,
 }
@@ -40,11 +40,13 @@ impl BrokerHistory {
     }
 }
 
-/// An election that a decision has left out of its records, so that the logs are compared first.
+/// A leader election that the controller has not written yet, because the replicas' logs must be
+/// compared first.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::controller) struct DeferredElection {
     pub key: PartitionKey,
-    /// The leader epoch that the partition has once the decision's records are applied.
+    /// The partition's leader epoch once the records that were written in place of the election are
+    /// applied.
     pub leader_epoch: i32,
     /// The replica that Kafka would elect.
     pub choice: Choice,
@@ -54,7 +56,8 @@ pub(in crate::controller) struct DeferredElection {
 
 impl DeferredElection {
     pub(in crate::controller) fn new(found: FoundPartition<'_>, choice: Choice) -> Self {
-        // The decision removes the current leader, if any, which increases the leader epoch.
+        // Deferring the election removes the current leader, if any, which increases the leader
+        // epoch.
         let loses_leader = found.state.leader() >= 0;
         Self {
             key: found.key(),
@@ -68,7 +71,7 @@ impl DeferredElection {
     }
 }
 
-/// Tells for each election within one controller decision whether it waits for a log comparison.
+/// Decides whether a leader election must wait until the replicas' logs have been compared.
 pub(in crate::controller) struct ComparisonGate<'a> {
     pub(super) image: &'a Image,
     pub(super) settings: &'a Settings,
@@ -86,8 +89,8 @@ impl ComparisonGate<'_> {
         let partition = found.state;
         let chosen = choice.broker;
 
-        // A replica outside of the ISR and the ELR has no guarantee at all. A member that takes
-        // over directly from a leader has all committed messages.
+        // A replica outside of the ISR and the ELR can lack any committed message. An ISR or ELR
+        // member that takes over directly from a leader has them all.
         if choice.claim != Claim::Member {
             return true;
         }
@@ -101,12 +104,12 @@ impl ComparisonGate<'_> {
             return true;
         }
 
-        // With unclean elections, the Java controller would already have elected a running rival.
-        // So a member that returns later needs a proof too.
-        let has_running_rival = replicas
+        // With unclean elections, the Java controller would already have elected another running
+        // replica. So an ISR or ELR member that returns later needs a log comparison too.
+        let can_other_replica_lead = replicas
             .iter()
             .any(|id| *id != chosen && self.image.may_lead(partition, *id));
-        has_running_rival
+        can_other_replica_lead
             && effective_value(self.image, self.settings, found.topic.name(), UNCLEAN)
                 .is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }

@@ -43,4 +43,4 @@ mod verdict;
 mod waiting_election;
 
 pub use comparisons::ComparisonCounts;
-pub(super) use comparisons::{ElectionWriter, LogComparisons};
+pub(super) use comparisons::{ElectionRecordWriter, LogComparisons};

@@ -4,7 +4,7 @@ use crate::controller::partitions::election::Claim;
 use crate::types::log_end::{LogEnd, Question};
 use crate::types::proof::{Proof, prove};
 
-/// A replica on a registered broker, with what a waiting election knows of it.
+/// A replica on a registered broker, with what a deferred election knows of its log.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CandidateReplica<'a> {
     pub broker: i32,
@@ -31,7 +31,7 @@ impl<'a> CandidateReplica<'a> {
     }
 }
 
-/// An answer that a comparison still needs from one broker.
+/// An answer about its log that a log comparison still needs from one broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct MissingAnswer {
     pub broker: i32,
@@ -41,22 +41,23 @@ pub(super) struct MissingAnswer {
     pub question: Option<Question>,
 }
 
-/// What a waiting election does next, given the answers that it has.
+/// What a deferred election does next, given what the replicas have answered about their logs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ComparisonVerdict {
-    /// The election keeps waiting, and needs these answers.
+    /// The election keeps waiting for these answers to log queries.
     Wait(Vec<MissingAnswer>),
     /// The replica that Kafka would elect becomes the leader.
     ElectKafkaChoice,
     /// Another replica becomes the leader, because it has a proof of a better log.
-    ElectRival { broker: i32, proof: Proof },
-    /// Kafka's choice can no longer lead, and no rival has a proof, so the election starts over.
+    ElectBetterReplica { broker: i32, proof: Proof },
+    /// The replica that Kafka would elect can no longer lead, and no other has a provably better
+    /// log, so the election starts over.
     StartOver,
 }
 
-/// A replica that has proven its log to be better than that of Kafka's choice.
+/// A replica whose log is provably better than that of the replica that Kafka would elect.
 #[derive(Clone, Copy)]
-struct ProvenRival<'a> {
+struct ReplicaWithBetterLog<'a> {
     broker: i32,
     proof: Proof,
     log: &'a LogEnd,
@@ -70,20 +71,21 @@ pub(super) struct ElectionCandidates<'a> {
     pub rivals: Vec<CandidateReplica<'a>>,
 }
 
-/// The sort key by which the best of several rivals with a proof is found: the greatest one leads.
+/// The sort key among several replicas with a provably better log: the greatest one leads.
 fn epoch_and_end_offset(log: &LogEnd) -> (Option<i32>, i64) {
     (log.last_epoch(), log.end)
 }
 
 impl<'a> ElectionCandidates<'a> {
-    /// Kafka's choice, followed by its rivals.
+    /// The replica that Kafka would elect, followed by the other replicas.
     pub(super) fn all(&self) -> impl Iterator<Item = &CandidateReplica<'a>> {
         [&self.choice].into_iter().chain(&self.rivals)
     }
 
-    /// The verdict while Kafka's choice is on a replaced disk: it leads only if all rivals have
-    /// answered, and none has a newer log. No rival is elected, because the old disk may return.
-    pub(super) fn verdict_on_hold(&self) -> ComparisonVerdict {
+    /// The result while the replica that Kafka would elect is on a replaced disk: it leads only if
+    /// all others have answered, and none has a newer log. No other replica is elected, because the
+    /// old disk may return.
+    pub(super) fn verdict_with_replaced_disk(&self) -> ComparisonVerdict {
         if !self.choice.can_lead {
             return ComparisonVerdict::StartOver;
         }
@@ -103,12 +105,13 @@ impl<'a> ElectionCandidates<'a> {
         ComparisonVerdict::Wait(missing.collect())
     }
 
-    /// The verdict for an election that is not on hold: Kafka's choice leads unless a rival has a
-    /// proof. `claim` is the reason for which Kafka would elect its choice.
+    /// The result of a log comparison that no replaced disk blocks: the replica that Kafka would
+    /// elect leads, unless another has a provably better log. `claim` is the reason for which Kafka
+    /// would elect that replica.
     pub(super) fn verdict(&self, claim: Claim) -> ComparisonVerdict {
         let is_unclean = claim == Claim::First;
         let choice = &self.choice;
-        let mut best: Option<ProvenRival<'_>> = None;
+        let mut best: Option<ReplicaWithBetterLog<'_>> = None;
         let mut missing = None;
 
         for rival in self
@@ -116,7 +119,8 @@ impl<'a> ElectionCandidates<'a> {
             .iter()
             .filter(|rival| rival.can_lead || rival.is_awaited)
         {
-            // Either settle this rival, or find what it and Kafka's choice must still answer.
+            // Compare this replica's log with that of the replica that Kafka would elect, or find
+            // what the two must still answer.
             let needed =
                 match rival.log.zip(choice.log) {
                     None => [rival, choice]
@@ -127,14 +131,15 @@ impl<'a> ElectionCandidates<'a> {
                             |(replica, question)| question.is_some().then_some((replica, question)),
                         ),
                         Ok(None) => continue,
-                        // The rival has stopped after its answer, and may return in time.
+                        // This replica has the better log, but its broker has stopped since it
+                        // answered. It may return in time.
                         Ok(Some(_)) if !rival.can_lead => [Some((rival, None)), None],
                         Ok(Some(proof)) => {
-                            let beats = |best: ProvenRival<'_>| {
+                            let beats = |best: ReplicaWithBetterLog<'_>| {
                                 epoch_and_end_offset(rival_log) > epoch_and_end_offset(best.log)
                             };
                             if best.is_none_or(beats) {
-                                best = Some(ProvenRival {
+                                best = Some(ReplicaWithBetterLog {
                                     broker: rival.broker,
                                     proof,
                                     log: rival_log,
@@ -145,7 +150,8 @@ impl<'a> ElectionCandidates<'a> {
                     },
                 };
 
-            // Waiting for this rival is useful only if all the needed answers can still arrive.
+            // Waiting for this replica is useful only if all the answers that its comparison needs
+            // can still arrive.
             let needed = needed.into_iter().flatten();
             if needed.clone().all(|(replica, _)| replica.is_awaited) {
                 let answers = needed.map(|(replica, question)| replica.missing_answer(question));
@@ -156,8 +162,8 @@ impl<'a> ElectionCandidates<'a> {
         match (best, missing) {
             (None, _) if !choice.can_lead => ComparisonVerdict::StartOver,
             (_, Some(missing)) => ComparisonVerdict::Wait(missing),
-            (Some(ProvenRival { broker, proof, .. }), None) => {
-                ComparisonVerdict::ElectRival { broker, proof }
+            (Some(ReplicaWithBetterLog { broker, proof, .. }), None) => {
+                ComparisonVerdict::ElectBetterReplica { broker, proof }
             }
             (None, None) => ComparisonVerdict::ElectKafkaChoice,
         }

@@ -20,9 +20,11 @@ pub(super) struct WaitingElection {
     pub leader_epoch: i32,
     /// The replica that Kafka would elect.
     pub choice: Choice,
-    /// When the base wait for answers ends; `Instant::NEVER` while the election is on hold.
+    /// When the log comparison timeout expires; `Instant::NEVER` while a replaced disk blocks the
+    /// election.
     pub deadline: Instant,
-    /// The length of the base wait as of the last check, to notice when the operator raises it.
+    /// The effective `kraftd.election.compare.ms` as of the last check, to notice when the operator
+    /// raises it.
     pub base_wait_ms: u64,
     /// Whether a client has asked for this election with ElectLeaders, and awaits the result.
     pub is_requested: bool,
@@ -32,7 +34,8 @@ pub(super) struct WaitingElection {
 }
 
 impl WaitingElection {
-    /// Whether Kafka's choice is on a replaced disk, so that no deadline ends the wait.
+    /// Whether the replica that Kafka would elect is offline on a replaced disk, so that the
+    /// election has no deadline.
     pub(super) fn is_on_hold(&self) -> bool {
         self.deadline == Instant::NEVER
     }

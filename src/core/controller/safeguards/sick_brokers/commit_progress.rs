@@ -15,7 +15,7 @@ use crate::types::log_end::{LogAnswer, LogQuery, Wanted};
 
 /// The greatest high watermark that the leader has reported for one partition.
 #[derive(Debug)]
-struct WatermarkSample {
+struct ObservedHighWatermark {
     high_watermark: i64,
     /// When an answer last showed an increase of the high watermark.
     advanced_at: Option<Instant>,
@@ -25,8 +25,8 @@ struct WatermarkSample {
 #[derive(Debug)]
 pub(super) struct CommitProgress {
     tracked_since: Instant,
-    watermarks: BTreeMap<PartitionKey, WatermarkSample>,
-    /// When the query was sent that the broker has not answered yet.
+    watermarks: BTreeMap<PartitionKey, ObservedHighWatermark>,
+    /// When the pending query for high watermarks was sent; `None` once the broker has answered it.
     pending_query_at: Option<Instant>,
     answered_at: Instant,
 }
@@ -73,7 +73,7 @@ impl CommitProgress {
             let Ok(log) = result else { continue };
 
             let key = PartitionKey::new(partition.topic_id, partition.index);
-            let sample = self.watermarks.entry(key).or_insert(WatermarkSample {
+            let sample = self.watermarks.entry(key).or_insert(ObservedHighWatermark {
                 high_watermark: log.end,
                 advanced_at: None,
             });
@@ -93,8 +93,11 @@ impl CommitProgress {
         thresholds: SicknessThresholds,
         now: Instant,
     ) -> bool {
-        // The age of an advance is measured at the last answer, so a slow answer does not look like
-        // a stop. But a broker that no longer answers at all acknowledges no writes either.
+        // The time since the high watermark advanced is measured at the broker's last answer, so a
+        // slow answer does not look like a stop. We assume that a broker that does not answer
+        // acknowledges no writes. Known limit: that is wrong if only the controller cannot query
+        // the broker. Its partitions then count as stopped, and their `acks=1` messages are not
+        // protected.
         let advanced_at = self
             .watermarks
             .get(&key)

@@ -1,12 +1,13 @@
 //! Takes the partitions away from a quarantined broker, a bounded number in each controller step.
 
-use super::moves::MovePlanner;
+use super::moves::FailoverPlanner;
 use crate::controller::partitions::leaders::{CHECKS_MAX, registration_change};
 use crate::image::{Broker, FoundPartition, PartitionKey, ScanPosition};
 use crate::records::VersionedRecord;
 use crate::types::Illness;
 
-/// The stages of an evacuation, in their order. Only a hung broker goes beyond the first.
+/// The stages of taking partitions away from a sick broker, in their order. Only a hung broker goes
+/// beyond the first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum EvacuationStage {
     #[default]
@@ -15,7 +16,7 @@ enum EvacuationStage {
     Fence,
 }
 
-/// Whether an evacuation needs another step.
+/// Whether moving the partitions away from a sick broker needs another controller step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EvacuationStatus {
     InProgress,
@@ -27,16 +28,17 @@ pub(super) enum EvacuationStatus {
 #[derive(Debug, Default)]
 pub(super) struct Evacuation {
     stage: EvacuationStage,
-    /// Where the scan of the current stage continues.
+    /// Where the scan over the broker's partitions continues in the next controller step.
     position: ScanPosition,
 }
 
 impl Evacuation {
-    /// Adds the next batch of changes to `records`. `verdict` is the broker's illness, if one is
-    /// current. The broker keeps `probation_partition`, which it leads as a test.
+    /// Adds the next batch of leader and ISR changes to `records`. `verdict` is the broker's
+    /// current diagnosis, if any. The broker keeps `probation_partition`, which it leads to show
+    /// that it has recovered.
     pub(super) fn step(
         &mut self,
-        planner: &MovePlanner<'_>,
+        planner: &FailoverPlanner<'_>,
         broker: &Broker,
         verdict: Option<Illness>,
         probation_partition: Option<PartitionKey>,
@@ -67,7 +69,8 @@ impl Evacuation {
                 (resume_at, EvacuationStage::Fence)
             }
             EvacuationStage::Fence => {
-                // The broker stays unfenced as long as any partition has had to keep it in sync.
+                // The hung broker stays unfenced as long as it is still in the ISR of any
+                // partition.
                 let mut remaining = image.partitions_with_isr_member_around(id, self.position);
                 if remaining.next().is_none() {
                     tracing::warn!("Fencing broker {id}: it is hung");

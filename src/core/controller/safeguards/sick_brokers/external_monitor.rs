@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::monitor::BrokerMonitor;
-use super::verdict::StallPattern;
+use super::verdict::FollowerStallPattern;
 use crate::image::{Broker, Image};
 use crate::records::Endpoint;
 use crate::types::log_end::{LogAnswer, LogQuery};
@@ -20,28 +20,30 @@ pub enum OffsetQueryResult {
     Applied(i64),
     /// The broker's port accepts connections, but the broker does not answer.
     Silent,
-    /// The request failed. The cause can lie with this process, so it is no evidence.
+    /// The ApiVersions request failed. The cause can lie with this process, so the failure says
+    /// nothing about the broker's health.
     Failed,
 }
 
-/// A [`BrokerMonitor`] for a process other than the active controller. It only diagnoses.
+/// Detects sick brokers from an observer or a CLI command, which get no broker heartbeats. It wraps
+/// a [`BrokerMonitor`], and only diagnoses: it moves no leaders.
 #[derive(Debug)]
 pub struct ExternalBrokerMonitor {
     monitor: BrokerMonitor,
-    /// The applied metadata offsets that brokers have reported in the current round.
+    /// The applied metadata offsets that brokers have reported in the current round of queries.
     reported_offsets: BTreeMap<NodeId, i64>,
     /// The brokers that accept connections, but did not answer the last query for their offset.
     silent_brokers: BTreeSet<NodeId>,
-    /// The highest offset of the last round in which a broker reported one, or -1. It stands in for
-    /// the end of the metadata log.
+    /// The highest applied metadata offset from the last round of queries in which any broker
+    /// reported one, or -1. It stands in for the end of the metadata log.
     highest_offset: i64,
     /// When to search the metadata for under-replicated partitions again.
     next_scan_at: Instant,
 }
 
 impl ExternalBrokerMonitor {
-    /// The broker session timeout that this monitor assumes: Kafka's default, because the metadata
-    /// does not have the controllers' value.
+    /// The `broker.session.timeout.ms` that observers and commands assume: Kafka's default, because
+    /// the metadata does not have the controllers' value.
     pub const SESSION_MS: u64 = 9_000;
 
     #[must_use]
@@ -55,28 +57,29 @@ impl ExternalBrokerMonitor {
         }
     }
 
-    /// Keeps a topic out of the sample, because the caller lacks the permission to query it.
+    /// Stops querying the log end offsets of `topic`, because the caller lacks the ACL for it.
     pub fn exclude_topic(&mut self, topic: Uuid) {
         self.monitor.sample.on_topic_denied(topic, Instant(0));
     }
 
-    /// The interval at which the caller should call [`Self::start_round`].
+    /// The interval between two rounds of queries to the brokers ([`Self::start_round`]).
     #[must_use]
     pub const fn round_interval_ms(&self) -> u64 {
         self.monitor.round_interval_ms()
     }
 
-    /// Whether more rounds can lead to a diagnosis. That is always so until each broker has been
-    /// queried twice.
+    /// Whether further queries to the brokers could still reveal a sick broker. That is always so
+    /// until each broker has been queried twice.
     #[must_use]
     pub fn has_suspicion(&self, image: &Image) -> bool {
-        self.monitor.rounds_started < 2 * BrokerMonitor::rounds_per_cycle(image)
+        self.monitor.rounds_started < 2 * BrokerMonitor::rounds_to_query_all_brokers(image)
             || self.monitor.has_suspicion()
             || (!self.silent_brokers.is_empty() && self.highest_offset >= 0)
     }
 
-    /// The ids of the in-sync followers that have not advanced behind their leader for a third of
-    /// a session timeout. This is an early warning: a diagnosis takes a whole session timeout.
+    /// The ids of the in-sync followers that are behind their leader, and have not advanced for a
+    /// third of a session timeout. This is an early warning: diagnosing a sick broker takes a whole
+    /// session timeout.
     #[must_use]
     pub fn stalled_followers(&self, now: Instant) -> BTreeSet<i32> {
         let thresholds = self.monitor.thresholds;
@@ -86,14 +89,14 @@ impl ExternalBrokerMonitor {
             .filter(|(follower, stall)| {
                 follower.is_in_sync
                     && !follower.is_unaware_of_leader
-                    && stall.is_sampled_for(thresholds.short_window_ms, thresholds, now)
+                    && stall.is_observed_for(thresholds.short_window_ms, thresholds, now)
             })
             .map(|(follower, _)| follower.id.0)
             .collect()
     }
 
-    /// Returns the queries to send in this round, like [`BrokerMonitor::start_round`]. Partitions
-    /// whose ISR lacks the replica of an active broker enter the sample first.
+    /// Returns the next round of log end offset queries, like [`BrokerMonitor::start_round`].
+    /// Partitions whose ISR lacks the replica of an active broker are the first to be monitored.
     pub fn start_round<'a>(
         &mut self,
         image: &'a Image,
@@ -109,7 +112,7 @@ impl ExternalBrokerMonitor {
                 let partition = found.state;
                 let lags = |id: &i32| !partition.isr().contains(id) && is_active(NodeId(*id));
                 if partition.leader() >= 0 && partition.replicas().iter().any(lags) {
-                    self.monitor.add_to_sample(image, found, now);
+                    self.monitor.monitor_lagging_partition(image, found, now);
                 }
             }
         }
@@ -136,17 +139,18 @@ impl ExternalBrokerMonitor {
         }
     }
 
-    /// Evaluates the answers of this round, and returns the verdicts on the brokers that seem sick.
+    /// Evaluates the brokers' answers to this round of queries, and returns a diagnosis for each
+    /// broker that seems sick.
     pub fn finish_round(&mut self, image: &Image, now: Instant) -> Vec<Diagnosis> {
         self.record_offsets_as_heartbeats(image, now);
-        self.infer_drop_requests(now);
+        self.infer_isr_shrink_requests(now);
 
-        let pattern = StallPattern::new(&self.monitor, image, now);
+        let pattern = FollowerStallPattern::new(&self.monitor, image, now);
         let mut diagnoses = pattern.diagnoses();
         for diagnosis in &mut diagnoses {
             let is_unclear = match diagnosis.illness {
                 // A broker that creates many replicas fetches for none until the last one exists.
-                // So stalls of empty logs prove nothing.
+                // So a follower whose log is still empty does not show that its broker is sick.
                 Illness::Hung | Illness::Lagging => pattern
                     .stalls_of_follower(diagnosis.broker)
                     .all(|stalled| stalled.follower.log_end.is_some_and(|end| end.offset == 0)),
@@ -160,8 +164,9 @@ impl ExternalBrokerMonitor {
         diagnoses
     }
 
-    /// Passes this round's metadata offsets to the monitor, as if heartbeats had reported them. A
-    /// silent broker counts as repeating its last offset.
+    /// Passes the metadata offsets from the latest ApiVersions responses to the [`BrokerMonitor`],
+    /// as if heartbeats had reported them. A broker that did not answer counts as repeating its
+    /// last offset.
     fn record_offsets_as_heartbeats(&mut self, image: &Image, now: Instant) {
         let mut offsets = std::mem::take(&mut self.reported_offsets);
         self.highest_offset = offsets
@@ -176,8 +181,9 @@ impl ExternalBrokerMonitor {
 
         for (id, offset) in offsets {
             if let Some(broker) = image.broker(id) {
-                // Here a large backlog shows the age of a fault, not a large change. So we report
-                // a backlog of at most one record, which earns no grace period.
+                // Outside of the controller, many unapplied records show that a fault is old, not
+                // that a change is large. So we report at most one unapplied record, which gives
+                // the broker no extra time.
                 let metadata_log_end = self.highest_offset.min(offset.saturating_add(1));
                 self.monitor
                     .on_applied_offset(broker, offset, metadata_log_end, now);
@@ -186,10 +192,12 @@ impl ExternalBrokerMonitor {
     }
 
     /// Derives from the ISRs what the active controller learns from AlterPartition requests: which
-    /// followers were dropped, and which offset tests their disks.
-    fn infer_drop_requests(&mut self, now: Instant) {
-        // The change that dropped a follower serves as its disk test. A broker reports an offset
-        // before it applies that record, so only a later offset passes the test.
+    /// followers were dropped from an ISR, and which metadata offset they must apply to show that
+    /// their disks work.
+    fn infer_isr_shrink_requests(&mut self, now: Instant) {
+        // A follower that applies the record of its removal from the ISR has a working disk. A
+        // broker reports an offset before it applies that record, so only a later offset shows
+        // this.
         let disk_test_offset = self.highest_offset.saturating_add(2);
         let thresholds = self.monitor.thresholds;
 
@@ -213,7 +221,7 @@ impl ExternalBrokerMonitor {
             }
 
             for id in silently_dropped {
-                progress.on_drop_requested(thresholds, id, now);
+                progress.on_isr_removal_requested(thresholds, id, now);
             }
         }
     }

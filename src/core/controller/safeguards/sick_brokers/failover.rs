@@ -1,4 +1,4 @@
-//! Runs the monitor on the active controller, and acts on its verdicts.
+//! Runs the detection of sick brokers on the active controller, and acts on its diagnoses.
 //!
 //! A wrong action is worse than none, so an action needs more evidence than a report. The list of
 //! quarantined brokers is a dynamic config in the metadata, so the next active controller keeps
@@ -6,13 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::fault_isolation::{LinkFaultIsolator, plan_disk_tests};
+use super::fault_isolation::{UnreachableLeaderCheck, plan_follower_disk_tests};
 use super::monitor::{BrokerMonitor, max_sick_brokers};
-use super::moves::MovePlanner;
+use super::moves::FailoverPlanner;
 use super::quarantine::{Quarantine, ReleaseDecision, probation_backoff_ms, replica_lag_max_ms};
-use super::verdict::StallPattern;
+use super::verdict::FollowerStallPattern;
 use crate::controller::configs::own;
-use crate::controller::safeguards::broker_access::BrokerAccess;
+use crate::controller::safeguards::broker_access::BrokerLogQueries;
 use crate::controller::safeguards::{SafeguardPolicy, SickBrokerAction};
 use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey};
@@ -22,12 +22,12 @@ use crate::types::format::list;
 use crate::types::log_end::{LogAnswer, LogQuery};
 use crate::types::{Diagnosis, Illness, Instant, NodeId, PartitionId};
 
-/// Whether a heartbeat may unfence its broker, provided that Kafka's own conditions hold.
+/// Whether a heartbeat may unfence its broker, provided that Kafka's usual conditions hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::controller) enum UnfenceDecision {
     Allow,
-    /// The broker is in quarantine, and has yet to apply the metadata that existed when the
-    /// quarantine began.
+    /// The broker is listed in `kraftd.sick.brokers`, and has yet to apply the metadata that
+    /// existed when its quarantine began.
     KeepFenced,
 }
 
@@ -42,15 +42,15 @@ pub(in crate::controller) enum IsrDecision {
 /// The result of one periodic step of the [`SickBrokerSafeguard`].
 pub(in crate::controller) struct SickBrokerStep {
     pub records: Vec<VersionedRecord>,
-    /// Whether a broker has left the quarantine, so that it may get its leaders back.
+    /// Whether a broker has left `kraftd.sick.brokers`, so that it may get its leaders back.
     pub has_released_broker: bool,
 }
 
-/// What the controller remembers of a broker after its quarantine, in case it falls sick
-/// again.
+/// What the controller remembers of a broker that has left `kraftd.sick.brokers`, in case it falls
+/// sick again.
 #[derive(Debug)]
 struct PastQuarantine {
-    /// The failure count with which a new quarantine of this broker starts.
+    /// The failure count that sets the readmission backoff if this broker is quarantined again.
     failures: u32,
     expires_at: Instant,
 }
@@ -61,12 +61,13 @@ pub(crate) struct SickBrokerSafeguard {
     monitor: BrokerMonitor,
     outgoing_queries: Vec<LogQuery>,
     diagnoses: Vec<Diagnosis>,
-    next_round_at: Instant,
-    /// False while there is nothing to monitor, so that the controller schedules no rounds.
-    needs_rounds: bool,
+    next_health_check_at: Instant,
+    /// False while no partition or broker needs monitoring, so that the controller schedules no
+    /// periodic health checks of the brokers.
+    needs_health_checks: bool,
     quarantines: BTreeMap<NodeId, Quarantine>,
     past_quarantines: BTreeMap<NodeId, PastQuarantine>,
-    link_faults: LinkFaultIsolator,
+    unreachable_leader_check: UnreachableLeaderCheck,
     /// For each leader, since when we have refused its requests to drop all followers of an ISR.
     isr_shrink_refused_since: BTreeMap<NodeId, Instant>,
 }
@@ -82,11 +83,11 @@ impl SickBrokerSafeguard {
             monitor,
             outgoing_queries: Vec::new(),
             diagnoses: Vec::new(),
-            next_round_at: Instant(0),
-            needs_rounds: SafeguardPolicy::sick_brokers(image).is_set(),
+            next_health_check_at: Instant(0),
+            needs_health_checks: SafeguardPolicy::sick_brokers(image).is_set(),
             quarantines: BTreeMap::new(),
             past_quarantines: BTreeMap::new(),
-            link_faults: LinkFaultIsolator::default(),
+            unreachable_leader_check: UnreachableLeaderCheck::default(),
             isr_shrink_refused_since: BTreeMap::new(),
         }
     }
@@ -100,13 +101,14 @@ impl SickBrokerSafeguard {
         self.monitor.on_answer(view.image, answer, view.now.instant);
     }
 
-    /// The verdicts of the last round, including those on the hung brokers that we keep fenced.
+    /// The latest diagnoses of sick brokers, including the hung brokers that we keep fenced.
     #[must_use]
     pub(crate) fn diagnoses(&self) -> &[Diagnosis] {
         &self.diagnoses
     }
 
-    /// The verdicts of the last round, or none if `kraftd.sick.broker.action` is `off` by now.
+    /// The latest diagnoses of sick brokers, or none if `kraftd.sick.broker.action` is `off` by
+    /// now.
     pub(in crate::controller) fn diagnoses_if_enabled(&self, view: &View<'_>) -> &[Diagnosis] {
         if self.diagnoses.is_empty()
             || SafeguardPolicy::of(view).sick_action() == SickBrokerAction::Off
@@ -119,12 +121,12 @@ impl SickBrokerSafeguard {
 
     /// When [`Self::step`] must run next.
     pub(in crate::controller) fn due(&self) -> Instant {
-        if !self.needs_rounds {
+        if !self.needs_health_checks {
             Instant::NEVER
         } else if self.quarantines.values().any(Quarantine::is_evacuating) {
             Instant(0)
         } else {
-            self.next_round_at
+            self.next_health_check_at
         }
     }
 
@@ -133,7 +135,7 @@ impl SickBrokerSafeguard {
     pub(in crate::controller) fn decide_unfencing(
         &mut self,
         view: &View<'_>,
-        access: &BrokerAccess,
+        access: &BrokerLogQueries,
         broker: &Broker,
         offset: i64,
     ) -> UnfenceDecision {
@@ -152,14 +154,15 @@ impl SickBrokerSafeguard {
             .applied_offset(id)
             .is_some_and(|applied| applied.stuck_ms() > 0);
         if is_stuck && action() == SickBrokerAction::Failover && broker.is_active() {
-            self.monitor.start_stuck_tracking(view.image, broker, now);
+            self.monitor
+                .start_tracking_stuck_broker(view.image, broker, now);
         } else {
-            self.monitor.stop_stuck_tracking(broker);
+            self.monitor.stop_tracking_stuck_broker(broker);
         }
 
         let quarantined = SafeguardPolicy::sick_brokers(view.image);
         let has_evidence = || is_stuck || access.verified_listener(view, broker).is_some();
-        self.needs_rounds = self.needs_rounds
+        self.needs_health_checks = self.needs_health_checks
             || quarantined.is_set()
             || (has_evidence() && action() != SickBrokerAction::Off);
         if !quarantined.contains(id.0) || action() != SickBrokerAction::Failover {
@@ -181,8 +184,9 @@ impl SickBrokerSafeguard {
         }
     }
 
-    /// Records a leader's request for `new_isr` as evidence, and decides whether to grant it. With
-    /// `failover`, a request to drop all followers can be refused for up to one session timeout.
+    /// Decides whether to grant a leader's AlterPartition request for `new_isr`, and records which
+    /// followers it drops. With `failover`, a request to drop all followers can be refused for up
+    /// to one session timeout.
     pub(in crate::controller) fn decide_isr_change(
         &mut self,
         view: &View<'_>,
@@ -198,7 +202,7 @@ impl SickBrokerSafeguard {
         if action != SickBrokerAction::Off {
             self.monitor
                 .on_isr_requested(view.image, found, new_isr, now);
-            self.needs_rounds |= new_isr.len() < old_isr.len();
+            self.needs_health_checks |= new_isr.len() < old_isr.len();
         }
 
         let drops_all_followers = new_isr.len() <= 1 && old_isr.len() != 1;
@@ -206,14 +210,15 @@ impl SickBrokerSafeguard {
             return IsrDecision::Allow;
         }
 
-        // A leader that loses all followers of any partition has failed its probation.
+        // A quarantined broker that loses all followers of any partition has failed its trial as a
+        // leader.
         let is_quarantined = self.quarantines.contains_key(&leader);
         if let Some(quarantine) = self.quarantines.get_mut(&leader) {
             quarantine.fail_probation(view);
         }
 
-        // The followers may really be at fault if a member applies no metadata. And with a minimum
-        // of one, the leader can go on taking writes alone.
+        // The followers may really be at fault if an ISR member applies no metadata. And with
+        // `min.insync.replicas=1`, the leader can go on taking writes alone.
         let do_all_apply_metadata = old_isr
             .iter()
             .all(|id| self.monitor.is_applying_metadata(NodeId(*id), now));
@@ -222,7 +227,7 @@ impl SickBrokerSafeguard {
         }
 
         // The leader may be unreachable. Without its followers it could take no writes, and no ISR
-        // member could replace it. So the ISR stays while the verdict is pending.
+        // member could replace it. So the ISR stays until we know whether the leader is sick.
         let refused_since = *self.isr_shrink_refused_since.entry(leader).or_insert(now);
         if now.since(refused_since) > self.monitor.thresholds.session_ms {
             IsrDecision::Allow
@@ -231,8 +236,8 @@ impl SickBrokerSafeguard {
         }
     }
 
-    /// Tells the monitor the offsets of the partition changes among `records`, which are the next
-    /// to be written. Each such change is a disk test for the partition's stalled followers.
+    /// Notes the metadata offsets of the partition changes among `records`, which are the next to
+    /// be written. A stalled follower that applies such a change shows that its disk works.
     pub(in crate::controller) fn on_records_decided(
         &mut self,
         view: &View<'_>,
@@ -246,12 +251,13 @@ impl SickBrokerSafeguard {
         }
     }
 
-    /// Continues a running evacuation, or else runs one round: queries the brokers, diagnoses them,
-    /// and with `failover` acts on the verdicts.
+    /// Moves the next batch of partitions away from a quarantined broker. If none is due, checks
+    /// the brokers' health: queries their logs, diagnoses them, and with `failover` acts on the
+    /// diagnoses.
     pub(in crate::controller) fn step(
         &mut self,
         view: &View<'_>,
-        access: &BrokerAccess,
+        access: &BrokerLogQueries,
     ) -> SickBrokerStep {
         let action = SafeguardPolicy::of(view).sick_action();
         let listed: BTreeSet<_> = SafeguardPolicy::sick_brokers(view.image)
@@ -259,8 +265,8 @@ impl SickBrokerSafeguard {
             .map(NodeId)
             .collect();
 
-        // The list in the metadata is authoritative: an earlier controller or the operator may have
-        // changed it.
+        // `kraftd.sick.brokers` in the metadata is authoritative: an earlier controller or the
+        // operator may have changed it.
         let can_be_quarantined =
             |id: &NodeId| action == SickBrokerAction::Failover && view.image.broker(*id).is_some();
         let count_before = self.quarantines.len();
@@ -280,14 +286,14 @@ impl SickBrokerSafeguard {
         if let Some((id, quarantine)) = evacuating
             && let Some(broker) = view.image.broker(*id)
         {
-            let planner = MovePlanner::new(view, &self.monitor);
+            let planner = FailoverPlanner::new(view, &self.monitor);
             return SickBrokerStep {
                 records: quarantine.continue_evacuation(&planner, broker),
                 has_released_broker: has_dropped_quarantine,
             };
         }
 
-        self.start_round(view, access, action);
+        self.start_log_query_round(view, access, action);
         self.update_diagnoses(view, action);
         let mut records = Vec::new();
         if action == SickBrokerAction::Failover {
@@ -303,7 +309,7 @@ impl SickBrokerSafeguard {
 
         let is_sampling =
             action != SickBrokerAction::Off && !self.monitor.sample.partitions.is_empty();
-        self.needs_rounds =
+        self.needs_health_checks =
             is_sampling || !self.quarantines.is_empty() || !self.diagnoses.is_empty();
         SickBrokerStep {
             records,
@@ -312,11 +318,17 @@ impl SickBrokerSafeguard {
         }
     }
 
-    /// Schedules the next round, forgets expired state, and queues this round's queries.
-    fn start_round(&mut self, view: &View<'_>, access: &BrokerAccess, action: SickBrokerAction) {
+    /// Queues one round of log end offset queries to the brokers, schedules the next round, and
+    /// forgets expired ISR refusals and past quarantines.
+    fn start_log_query_round(
+        &mut self,
+        view: &View<'_>,
+        access: &BrokerLogQueries,
+        action: SickBrokerAction,
+    ) {
         let now = view.now.instant;
         let thresholds = self.monitor.thresholds;
-        self.next_round_at = now.plus_ms(thresholds.round_interval_ms);
+        self.next_health_check_at = now.plus_ms(thresholds.round_interval_ms);
 
         self.isr_shrink_refused_since.retain(|_, since| {
             now.since(*since) < thresholds.session_ms + replica_lag_max_ms(view)
@@ -333,16 +345,18 @@ impl SickBrokerSafeguard {
         self.outgoing_queries.extend(queries);
     }
 
-    /// Replaces the verdicts with those that follow from the current evidence, and logs new ones.
+    /// Diagnoses the brokers anew from their follower stalls and heartbeats, and logs each new
+    /// diagnosis.
     fn update_diagnoses(&mut self, view: &View<'_>, action: SickBrokerAction) {
         let now = view.now.instant;
-        let pattern = StallPattern::new(&self.monitor, view.image, now);
+        let pattern = FollowerStallPattern::new(&self.monitor, view.image, now);
         let mut diagnoses = pattern.diagnoses();
         if action == SickBrokerAction::Off {
             diagnoses.clear();
         }
 
-        // The pattern covers only active brokers.
+        // `FollowerStallPattern` diagnoses only active brokers, so add the hung brokers that we
+        // keep fenced.
         for (&broker, quarantine) in &self.quarantines {
             if self.is_fenced_and_still_hung(view, broker, quarantine) {
                 diagnoses.push(Diagnosis {
@@ -363,12 +377,13 @@ impl SickBrokerSafeguard {
             }
         }
 
-        self.link_faults.record_cut_off_followers(
-            pattern.cut_off_followers(),
-            &diagnoses,
-            self.monitor.thresholds.long_window_ms,
-            now,
-        );
+        self.unreachable_leader_check
+            .record_followers_stalled_on_many_leaders(
+                pattern.followers_stalled_on_many_leaders(),
+                &diagnoses,
+                self.monitor.thresholds.long_window_ms,
+                now,
+            );
         self.diagnoses = diagnoses;
     }
 
@@ -395,19 +410,23 @@ impl SickBrokerSafeguard {
             && view.image.broker(id).is_some_and(|broker| broker.fenced)
     }
 
-    /// Quarantines hung and unreachable brokers, removes lagging ones from ISRs, starts tests, and
-    /// releases recovered brokers. Leaders move in the steps that follow.
+    /// Quarantines hung and unreachable brokers, removes lagging ones from ISRs, starts tests of
+    /// followers' disks and network links, and releases recovered brokers. Leaders move in the
+    /// controller steps that follow.
     fn act_on_diagnoses(&mut self, view: &View<'_>) -> Vec<VersionedRecord> {
-        self.link_faults.drop_obsolete_link_tests(&self.diagnoses);
+        self.unreachable_leader_check
+            .drop_obsolete_fetch_tests(&self.diagnoses);
 
-        // The first action that has records excludes the others from this round, so that no
-        // partition gets two changes that start from the same state.
+        // Only one action writes records in each call, so that no partition gets two changes that
+        // start from the same state.
         let mut records = Vec::new();
         for diagnosis in self.diagnoses.clone() {
             let Some(broker) = view.image.broker(diagnosis.broker) else {
                 continue;
             };
-            if !broker.is_active() || !records.is_empty() || !self.is_within_limit(view, broker.id)
+            if !broker.is_active()
+                || !records.is_empty()
+                || !self.is_within_sick_broker_limit(view, broker.id)
             {
                 continue;
             }
@@ -415,7 +434,7 @@ impl SickBrokerSafeguard {
             match diagnosis.illness {
                 Illness::Hung => self.start_quarantine(view, broker, Illness::Hung),
                 Illness::Unreachable => {
-                    let is_confirmed = self.link_faults.confirm_unreachable(
+                    let is_confirmed = self.unreachable_leader_check.confirm_leader_unreachable(
                         view,
                         &self.monitor,
                         diagnosis.broker,
@@ -430,9 +449,9 @@ impl SickBrokerSafeguard {
             }
         }
 
-        let planner = MovePlanner::new(view, &self.monitor);
+        let planner = FailoverPlanner::new(view, &self.monitor);
         if records.is_empty() {
-            records = plan_disk_tests(&planner);
+            records = plan_follower_disk_tests(&planner);
         }
 
         let mut released = Vec::new();
@@ -440,11 +459,13 @@ impl SickBrokerSafeguard {
             let Some(broker) = view.image.broker(id) else {
                 continue;
             };
-            if quarantine.decide_release(&planner, broker, &mut records) == ReleaseDecision::Release
+            if quarantine.advance_quarantine_and_decide_release(&planner, broker, &mut records)
+                == ReleaseDecision::Release
             {
                 tracing::info!("Broker {id} no longer counts as sick");
 
-                // A relapse within twice the longest backoff counts as one more failure.
+                // If the broker falls sick again within twice the longest readmission backoff, that
+                // counts as one more failure.
                 let past = PastQuarantine {
                     failures: quarantine.failures.saturating_add(1),
                     expires_at: view
@@ -462,17 +483,18 @@ impl SickBrokerSafeguard {
         records
     }
 
-    /// Whether few enough other brokers are in trouble for us to act against `suspect`. That counts
-    /// the running brokers in quarantine, and the active ones that have recently faltered.
-    fn is_within_limit(&self, view: &View<'_>, suspect: NodeId) -> bool {
+    /// Whether few enough other brokers are unhealthy for us to act against `suspect`. That counts
+    /// the running brokers in quarantine, and the active ones with a recent late heartbeat or stuck
+    /// metadata offset.
+    fn is_within_sick_broker_limit(&self, view: &View<'_>, suspect: NodeId) -> bool {
         let now = view.now.instant;
         let thresholds = self.monitor.thresholds;
         let is_in_trouble = |broker: &Broker| {
             let applied = self.monitor.applied_offset(broker.id);
             let is_running =
                 applied.is_some_and(|applied| applied.has_recent_heartbeat(thresholds, now));
-            let is_steady =
-                applied.is_some_and(|applied| applied.has_kept_up_steadily(thresholds, now, now));
+            let is_steady = applied
+                .is_some_and(|applied| applied.has_applied_metadata_steadily(thresholds, now, now));
             (is_running && self.quarantines.contains_key(&broker.id))
                 || (broker.is_active() && !is_steady)
         };
@@ -493,12 +515,13 @@ impl SickBrokerSafeguard {
         quarantine.on_verdict(view, broker, illness);
     }
 
-    /// Returns the records that remove broker `id` from the ISRs in which it lags, where these can
-    /// spare a follower. The monitor notes each removal.
+    /// Returns the records that remove broker `id` from the ISRs in which it lags, where the ISR
+    /// can spare a follower. Each removal is remembered like a leader's request to drop that
+    /// follower.
     fn remove_lagging_follower(&mut self, view: &View<'_>, id: NodeId) -> Vec<VersionedRecord> {
         let now = view.now.instant;
-        let pattern = StallPattern::new(&self.monitor, view.image, now);
-        let planner = MovePlanner::new(view, &self.monitor);
+        let pattern = FollowerStallPattern::new(&self.monitor, view.image, now);
+        let planner = FailoverPlanner::new(view, &self.monitor);
 
         let (keys, records): (Vec<_>, Vec<_>) = pattern
             .stalls_of_follower(id)
@@ -518,7 +541,7 @@ impl SickBrokerSafeguard {
         let thresholds = self.monitor.thresholds;
         for key in keys {
             if let Some(progress) = self.monitor.sample.partitions.get_mut(&key) {
-                progress.on_drop_requested(thresholds, id, now);
+                progress.on_isr_removal_requested(thresholds, id, now);
             }
         }
         records

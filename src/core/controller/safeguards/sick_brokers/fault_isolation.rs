@@ -5,14 +5,14 @@
 //!
 //! * A *disk test* changes the partition in which a follower stalls. The follower cannot apply that
 //!   change while its fetcher hangs in a write, so its next heartbeats show whether its disk works.
-//! * A *link test* removes a follower from one ISR. Only fetching from that partition's leader
+//! * A *fetch test* removes a follower from one ISR. Only fetching from that partition's leader
 //!   brings it back, so its return shows that the network link between the two brokers works.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::monitor::BrokerMonitor;
-use super::moves::MovePlanner;
-use super::verdict::StallPattern;
+use super::moves::FailoverPlanner;
+use super::verdict::FollowerStallPattern;
 use crate::controller::View;
 use crate::image::{Image, PartitionKey, ScanPosition};
 use crate::records::VersionedRecord;
@@ -20,63 +20,67 @@ use crate::types::{Diagnosis, Illness, Instant, NodeId};
 
 /// A running test of whether followers can fetch one partition from its leader.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct LinkTest {
+pub(super) struct FollowerFetchTest {
     pub partition: PartitionKey,
     pub leader: i32,
-    /// The follower that the controller has removed from the ISR, and that must return by the
-    /// deadline. If none could be spared, the test passes if the leader keeps a follower till then.
+    /// The follower that the controller has removed from the ISR, and that must rejoin it by the
+    /// deadline. With `None`, the ISR could spare no follower, and the leader only has to keep one
+    /// until then.
     pub removed_follower: Option<i32>,
     pub deadline: Instant,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum LinkTestStatus {
+pub(super) enum FollowerFetchTestStatus {
     Running,
     Passed,
     Failed,
 }
 
-impl LinkTest {
-    /// Reads the state of the test from the partition's ISR. A change of leader fails the test.
-    pub(super) fn status(&self, image: &Image, now: Instant) -> LinkTestStatus {
+impl FollowerFetchTest {
+    /// Reads from the partition's ISR whether followers can fetch from the leader. A change of
+    /// leader counts as a failure.
+    pub(super) fn status(&self, image: &Image, now: Instant) -> FollowerFetchTestStatus {
         let found = image.find(self.partition);
         let Some(found) = found.filter(|found| found.state.leader() == self.leader) else {
-            return LinkTestStatus::Failed;
+            return FollowerFetchTestStatus::Failed;
         };
 
         let isr = found.state.isr();
         let is_overdue = now > self.deadline;
         match self.removed_follower {
-            Some(_) if is_overdue => LinkTestStatus::Failed,
-            Some(follower) if isr.contains(&follower) => LinkTestStatus::Passed,
-            None if isr.len() == 1 => LinkTestStatus::Failed,
-            None if is_overdue => LinkTestStatus::Passed,
-            _ => LinkTestStatus::Running,
+            Some(_) if is_overdue => FollowerFetchTestStatus::Failed,
+            Some(follower) if isr.contains(&follower) => FollowerFetchTestStatus::Passed,
+            None if isr.len() == 1 => FollowerFetchTestStatus::Failed,
+            None if is_overdue => FollowerFetchTestStatus::Passed,
+            _ => FollowerFetchTestStatus::Running,
         }
     }
 }
 
-/// A link test that has not begun, with the record that begins it.
-struct LinkTestPlan {
+/// A planned test of whether a follower can fetch from a leader, with the ISR shrink that starts
+/// it.
+struct FollowerFetchTestPlan {
     isr_shrink: VersionedRecord,
-    test: LinkTest,
+    test: FollowerFetchTest,
 }
 
-/// Confirms the verdict "unreachable" before a leader loses its partitions. If all links between
-/// the brokers have failed, an election would restore nothing, and only lose messages.
+/// Confirms that a leader is unreachable for its followers before it loses its partitions. If all
+/// network links between the brokers have failed, an election would restore nothing, and only lose
+/// messages.
 #[derive(Debug, Default)]
-pub(super) struct LinkFaultIsolator {
+pub(super) struct UnreachableLeaderCheck {
     /// For each leader that seems unreachable, the test of whether one of its stalled followers can
     /// fetch from another leader.
-    link_tests: BTreeMap<NodeId, LinkTest>,
+    fetch_tests: BTreeMap<NodeId, FollowerFetchTest>,
     /// The followers that have recently stalled behind several leaders, and when that was last so.
-    cut_off_followers: BTreeMap<NodeId, Instant>,
+    followers_stalled_on_many_leaders: BTreeMap<NodeId, Instant>,
 }
 
-impl LinkFaultIsolator {
-    /// Remembers the followers that stall behind several leaders in this round for `retention_ms`,
-    /// except for those whose stalls a verdict in `diagnoses` explains.
-    pub(super) fn record_cut_off_followers(
+impl UnreachableLeaderCheck {
+    /// Remembers for `retention_ms` the `followers`, which stall behind several leaders, except for
+    /// the brokers whose illness in `diagnoses` explains their stalls.
+    pub(super) fn record_followers_stalled_on_many_leaders(
         &mut self,
         mut followers: Vec<NodeId>,
         diagnoses: &[Diagnosis],
@@ -90,25 +94,27 @@ impl LinkFaultIsolator {
         };
         followers.retain(|id| !is_explained(*id));
 
-        self.cut_off_followers
+        self.followers_stalled_on_many_leaders
             .retain(|_, last_seen| now.since(*last_seen) < retention_ms);
-        self.cut_off_followers
+        self.followers_stalled_on_many_leaders
             .extend(followers.into_iter().map(|id| (id, now)));
     }
 
-    /// Ends the link tests for the leaders that no longer have the verdict "unreachable".
-    pub(super) fn drop_obsolete_link_tests(&mut self, diagnoses: &[Diagnosis]) {
-        self.link_tests.retain(|suspect, _| {
+    /// Ends the tests of followers' network links for the leaders that are no longer diagnosed as
+    /// unreachable.
+    pub(super) fn drop_obsolete_fetch_tests(&mut self, diagnoses: &[Diagnosis]) {
+        self.fetch_tests.retain(|suspect, _| {
             diagnoses.iter().any(|diagnosis| {
                 diagnosis.broker == *suspect && diagnosis.illness == Illness::Unreachable
             })
         });
     }
 
-    /// Returns whether the fault lies with the leader `suspect`: its stalled followers were in
-    /// sync, have working disks, and can fetch from another leader. If only that last fact is
-    /// unknown, this starts a link test, adds its ISR change to `records`, and returns false.
-    pub(super) fn confirm_unreachable(
+    /// Returns whether the fault lies with the leader `suspect`: its stalled followers were in sync
+    /// and have working disks, and one of them can fetch from another leader. If only that last
+    /// fact is unknown, this adds an ISR shrink that tests it to `records`, and returns false. If
+    /// no ISR can spare one of the followers, it returns true without that test.
+    pub(super) fn confirm_leader_unreachable(
         &mut self,
         view: &View<'_>,
         monitor: &BrokerMonitor,
@@ -116,36 +122,36 @@ impl LinkFaultIsolator {
         records: &mut Vec<VersionedRecord>,
     ) -> bool {
         let now = view.now.instant;
-        let pattern = StallPattern::new(monitor, view.image, now);
+        let pattern = FollowerStallPattern::new(monitor, view.image, now);
 
-        // At least two followers must have stalled while in sync, and each of those must have
-        // passed a disk test.
+        // At least two followers must have stalled while in sync, and each must have shown that its
+        // disk works.
         let mut stalls = pattern
             .stalls_behind_leader(suspect)
             .filter(|stalled| stalled.stall.began_in_sync);
         let followers: BTreeSet<_> = stalls
             .clone()
-            .filter(|stalled| pattern.has_passed_disk_test(stalled))
+            .filter(|stalled| pattern.has_proven_working_disk(stalled))
             .map(|stalled| stalled.follower.id)
             .collect();
         if followers.len() < 2 || !stalls.all(|stalled| followers.contains(&stalled.follower.id)) {
             return false;
         }
 
-        // When all links return after an outage, the fetchers for one leader can resume before
+        // When the network returns after an outage, the fetchers for one leader can resume before
         // those for another. That other leader then looks unreachable for a moment.
         if followers
             .iter()
-            .any(|id| self.cut_off_followers.contains_key(id))
+            .any(|id| self.followers_stalled_on_many_leaders.contains_key(id))
         {
             return false;
         }
 
-        if let Some(test) = self.link_tests.get(&suspect) {
-            return test.status(view.image, now) == LinkTestStatus::Passed;
+        if let Some(test) = self.fetch_tests.get(&suspect) {
+            return test.status(view.image, now) == FollowerFetchTestStatus::Passed;
         }
 
-        // A follower that has just replicated another partition needs no test of its links.
+        // A follower that has just replicated another partition has shown that its network works.
         let has_replicated_recently = followers
             .iter()
             .filter_map(|id| monitor.observations(*id)?.last_follower_append)
@@ -154,26 +160,27 @@ impl LinkFaultIsolator {
             return true;
         }
 
-        // If no ISR can spare one of the followers, the evidence so far decides.
-        let planner = MovePlanner::new(view, monitor);
-        let Some(plan) = plan_link_test(&planner, suspect, &followers) else {
+        // If no ISR can spare one of the followers, their network cannot be tested, and the leader
+        // counts as unreachable.
+        let planner = FailoverPlanner::new(view, monitor);
+        let Some(plan) = plan_follower_fetch_test(&planner, suspect, &followers) else {
             return true;
         };
 
-        // A later round reads the result.
+        // A later call checks whether the removed follower has rejoined the ISR.
         records.push(plan.isr_shrink);
-        self.link_tests.insert(suspect, plan.test);
+        self.fetch_tests.insert(suspect, plan.test);
         false
     }
 }
 
 /// Plans to remove one of `followers` from an ISR that can spare it, and whose leader is another
 /// broker than `suspect`.
-fn plan_link_test(
-    planner: &MovePlanner<'_>,
+fn plan_follower_fetch_test(
+    planner: &FailoverPlanner<'_>,
     suspect: NodeId,
     followers: &BTreeSet<NodeId>,
-) -> Option<LinkTestPlan> {
+) -> Option<FollowerFetchTestPlan> {
     let view = planner.view;
     let deadline = view
         .now
@@ -188,20 +195,21 @@ fn plan_link_test(
             .filter(|found| planner.has_spare_follower(*found))
             .find_map(|found| {
                 let isr_shrink = planner.plan_isr_shrink(found, follower)?;
-                let test = LinkTest {
+                let test = FollowerFetchTest {
                     partition: found.key(),
                     leader: found.state.leader(),
                     removed_follower: Some(follower.0),
                     deadline,
                 };
-                Some(LinkTestPlan { isr_shrink, test })
+                Some(FollowerFetchTestPlan { isr_shrink, test })
             })
     })
 }
 
-/// The records that start disk tests: a change of one partition for each pair of a leader and an
-/// in-sync follower whose stall has no disk test yet.
-pub(super) fn plan_disk_tests(planner: &MovePlanner<'_>) -> Vec<VersionedRecord> {
+/// The partition changes that test the disks of stalled followers: a follower with a hung disk
+/// cannot apply such a change. Each untested pair of a leader and an in-sync follower gets one ISR
+/// reorder or shrink.
+pub(super) fn plan_follower_disk_tests(planner: &FailoverPlanner<'_>) -> Vec<VersionedRecord> {
     let view = planner.view;
     let thresholds = planner.monitor.thresholds;
     let sampled = &planner.monitor.sample.partitions;
@@ -219,9 +227,10 @@ pub(super) fn plan_disk_tests(planner: &MovePlanner<'_>) -> Vec<VersionedRecord>
     for (key, progress) in sampled {
         let mut needs_test = false;
         for (follower, stall) in progress.stalls() {
-            // The test begins before the stall is confirmed, so that its result is there in time.
+            // Test the follower's disk before its stall is confirmed, so that the result is ready
+            // for the diagnosis.
             let is_due = stall.drop_requested_at.is_some()
-                || stall.is_sampled_for(thresholds.long_window_ms, thresholds, view.now.instant);
+                || stall.is_observed_for(thresholds.long_window_ms, thresholds, view.now.instant);
             if follower.is_in_sync && is_due {
                 needs_test |= tested_pairs.insert((progress.leader, follower.id));
             }
@@ -233,8 +242,8 @@ pub(super) fn plan_disk_tests(planner: &MovePlanner<'_>) -> Vec<VersionedRecord>
             continue;
         };
 
-        // A stall that is known from a leader's request may have no samples. Only a return to the
-        // ISR would show its end, so such a follower is removed if the ISR can spare it.
+        // If we know of a stall only from the leader's AlterPartition request, only the follower's
+        // return to the ISR would show its end. So the follower is removed if the ISR can spare it.
         let to_drop = progress
             .stalls()
             .find(|(follower, stall)| follower.is_in_sync && stall.drop_requested_at.is_some());

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::applied_offset::AppliedOffset;
 use super::commit_progress::CommitProgress;
-use super::partition_progress::TimeBounds;
-use super::sample::PartitionSample;
+use super::partition_progress::ObservedTimeRange;
+use super::sample::MonitoredPartitions;
 use super::thresholds::SicknessThresholds;
 use crate::controller::safeguards::broker_access::{build_query, queried_partition};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey};
@@ -14,27 +14,28 @@ use crate::records::Endpoint;
 use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, Wanted};
 use crate::types::{BrokerEpoch, Instant, NodeId};
 
-/// One round queries up to this many brokers, or a third of all brokers if that is more.
-const BROKERS_PER_ROUND: usize = 100;
-/// How long a partition stays in the sample after its last observed write.
-const SAMPLED_AFTER_WRITE_MS: u64 = 300_000;
+/// One round of log end offset queries goes to up to this many brokers, or to a third of all
+/// brokers if that is more.
+const BROKERS_PER_QUERY_ROUND: usize = 100;
+/// How long we keep querying a partition's log end offsets after its last observed write.
+const MONITORED_AFTER_WRITE_MS: u64 = 300_000;
 /// The backoff after a broker has refused our credentials. The broker logs each refusal.
-const REFUSAL_BACKOFF_MS: u64 = 60_000;
+const REFUSED_CREDENTIALS_BACKOFF_MS: u64 = 60_000;
 
 /// How many brokers can count as sick at the same time. More would point to a common cause.
 pub(super) fn max_sick_brokers(image: &Image) -> usize {
     (image.brokers().len() / 10).max(1)
 }
 
-/// What the monitor has observed of one broker during one broker epoch.
+/// What heartbeats and log queries have shown about one broker's health during one broker epoch.
 #[derive(Debug)]
 pub(super) struct BrokerObservations {
     epoch: BrokerEpoch,
     pub applied_offset: Option<AppliedOffset>,
-    /// When any sampled log of this broker last grew, as a leader or as a follower.
-    pub last_append: Option<TimeBounds>,
-    /// When a sampled log of this broker last grew as a follower, that is, by fetching.
-    pub last_follower_append: Option<TimeBounds>,
+    /// When any monitored log of this broker last grew, as a leader or as a follower.
+    pub last_append: Option<ObservedTimeRange>,
+    /// When a monitored log of this broker last grew as a follower, that is, by fetching.
+    pub last_follower_append: Option<ObservedTimeRange>,
     /// When we last saw a follower replicate from this broker.
     pub served_follower_at: Option<Instant>,
     /// The metadata image from the time at which this broker stopped applying metadata.
@@ -45,7 +46,8 @@ pub(super) struct BrokerObservations {
     next_query_at: Instant,
     /// Whether the last query for log end offsets still lacks a successful answer.
     is_query_unanswered: bool,
-    /// How many queries have ended without a successful answer. Each one selects the next listener.
+    /// How many log end offset queries have gone without a successful answer. After each such
+    /// query, we try the broker's next listener.
     unanswered_queries: usize,
 }
 
@@ -77,7 +79,8 @@ impl BrokerObservations {
         self.unanswered_queries += usize::from(is_retry);
 
         // The first listener can be the one for replication, which a firewall may hide from this
-        // process too. So the first unanswered query soon makes way for one to another listener.
+        // process too. So the first unanswered query times out early, and the next one tries
+        // another listener.
         let timeout_ms = if is_retry || listeners.len() == 1 {
             thresholds.session_ms
         } else {
@@ -87,60 +90,63 @@ impl BrokerObservations {
         listeners[self.unanswered_queries % listeners.len()]
     }
 
-    fn stop_stuck_tracking(&mut self) {
+    fn stop_tracking_stuck_broker(&mut self) {
         self.image_when_stuck = None;
         self.commit_progress = None;
     }
 }
 
-/// The sampled partitions about which one broker is queried in a round.
+/// The partitions whose log end offsets or high watermarks one broker is asked for next.
 #[derive(Default)]
 struct PartitionsToQuery {
     log_ends: Vec<PartitionKey>,
     high_watermarks: Vec<PartitionKey>,
 }
 
-/// Collects the evidence from which sick brokers are diagnosed. It does no I/O: the caller sends
-/// the queries of [`Self::start_round`], and passes the answers to [`Self::on_answer`].
+/// Collects the metadata offsets and log end offsets from which sick brokers are diagnosed. It does
+/// no I/O: the caller sends the queries of [`Self::start_round`], and passes the answers to
+/// [`Self::on_answer`].
 #[derive(Debug)]
 pub struct BrokerMonitor {
     pub(super) thresholds: SicknessThresholds,
-    pub(super) sample: PartitionSample,
+    pub(super) sample: MonitoredPartitions,
     brokers: BTreeMap<NodeId, BrokerObservations>,
     pub(super) rounds_started: usize,
-    /// Whether a query may go to any listener with the same security protocol as the usual one.
-    /// That is so if the operator has configured no listener for the queries.
+    /// Whether a log query may go to any listener with the same security protocol as the default
+    /// one. True if `kraftd.broker.client.listener` is not set.
     pub(super) may_use_any_listener: bool,
 }
 
 impl BrokerMonitor {
-    /// The number of partitions to sample for a process that monitors the brokers continuously.
+    /// How many partitions have their log end offsets queried by a process that monitors the
+    /// brokers continuously.
     pub const SAMPLE_SIZE: usize = 256;
 
-    /// Creates a monitor that samples about `sample_size` partitions, but at least six per leader.
+    /// Creates a monitor that queries the log end offsets of about `sample_size` partitions, but of
+    /// at least six per leader.
     #[must_use]
     pub fn new(session_ms: u64, sample_size: usize) -> Self {
         Self {
             thresholds: SicknessThresholds::new(session_ms),
-            sample: PartitionSample::new(sample_size),
+            sample: MonitoredPartitions::new(sample_size),
             brokers: BTreeMap::new(),
             rounds_started: 0,
             may_use_any_listener: false,
         }
     }
 
-    /// The interval at which the caller should call [`Self::start_round`].
+    /// The interval between two rounds of queries to the brokers ([`Self::start_round`]).
     #[must_use]
     pub const fn round_interval_ms(&self) -> u64 {
         self.thresholds.round_interval_ms
     }
 
-    /// The number of rounds that it takes to query each broker once.
-    pub(super) fn rounds_per_cycle(image: &Image) -> usize {
+    /// How many rounds of log end offset queries it takes to reach each broker once.
+    pub(super) fn rounds_to_query_all_brokers(image: &Image) -> usize {
         image
             .brokers()
             .len()
-            .div_ceil(BROKERS_PER_ROUND)
+            .div_ceil(BROKERS_PER_QUERY_ROUND)
             .clamp(1, 3)
     }
 
@@ -155,10 +161,10 @@ impl BrokerMonitor {
     /// Whether the broker sends heartbeats, and keeps up with the metadata log.
     pub(super) fn is_applying_metadata(&self, id: NodeId, now: Instant) -> bool {
         self.applied_offset(id)
-            .is_some_and(|applied| applied.is_keeping_up(self.thresholds, now))
+            .is_some_and(|applied| applied.is_keeping_up_with_metadata(self.thresholds, now))
     }
 
-    /// The observations of `broker`. They start from scratch with each new broker epoch.
+    /// What we know about the health of `broker`. Each new broker epoch starts from scratch.
     fn observations_mut(&mut self, broker: &Broker) -> &mut BrokerObservations {
         let empty = || BrokerObservations::new(broker.epoch);
         let observed = self.brokers.entry(broker.id).or_insert_with(empty);
@@ -184,9 +190,15 @@ impl BrokerMonitor {
         }
     }
 
-    /// Starts to collect the evidence that a failover needs for a broker that applies no metadata,
-    /// unless that has begun already: the current image, and the broker's high watermarks.
-    pub(super) fn start_stuck_tracking(&mut self, image: &Image, broker: &Broker, now: Instant) {
+    /// For a broker that applies no metadata, saves the current metadata image and starts to track
+    /// the high watermarks of its partitions, unless that has begun already. A failover of its
+    /// leaders needs both.
+    pub(super) fn start_tracking_stuck_broker(
+        &mut self,
+        image: &Image,
+        broker: &Broker,
+        now: Instant,
+    ) {
         let observed = self.observations_mut(broker);
         observed
             .image_when_stuck
@@ -196,16 +208,23 @@ impl BrokerMonitor {
             .get_or_insert_with(|| CommitProgress::new(now));
     }
 
-    /// Discards the evidence that [`Self::start_stuck_tracking`] has collected for `broker`.
-    pub(super) fn stop_stuck_tracking(&mut self, broker: &Broker) {
-        self.observations_mut(broker).stop_stuck_tracking();
+    /// Discards the metadata image and the high watermarks that
+    /// [`Self::start_tracking_stuck_broker`] has kept for `broker`.
+    pub(super) fn stop_tracking_stuck_broker(&mut self, broker: &Broker) {
+        self.observations_mut(broker).stop_tracking_stuck_broker();
     }
 
-    /// Adds a partition with a suspect follower to the sample, if its leader has a free slot.
-    pub fn add_to_sample(&mut self, image: &Image, found: FoundPartition<'_>, now: Instant) {
-        let sampled_until = now.plus_ms(self.thresholds.session_ms);
+    /// Starts to monitor a partition whose follower seems to lag, unless its leader has reached the
+    /// limit on monitored partitions.
+    pub fn monitor_lagging_partition(
+        &mut self,
+        image: &Image,
+        found: FoundPartition<'_>,
+        now: Instant,
+    ) {
+        let monitored_until = now.plus_ms(self.thresholds.session_ms);
         self.sample
-            .add_suspect_partition(image, found, sampled_until);
+            .add_lagging_partition(image, found, monitored_until);
     }
 
     /// Records that the leader of `found` has asked to change the partition's ISR to `new_isr`.
@@ -226,7 +245,7 @@ impl BrokerMonitor {
         let old_isr = found.state.isr();
         let mut dropped = old_isr.iter().filter(|id| !new_isr.contains(id)).peekable();
         let progress = if dropped.peek().is_some() {
-            self.sample.add_suspect_partition(image, found, now)
+            self.sample.add_lagging_partition(image, found, now)
         } else {
             self.sample.partitions.get_mut(&found.key())
         };
@@ -235,7 +254,7 @@ impl BrokerMonitor {
         };
 
         for id in dropped.map(|id| NodeId(*id)) {
-            progress.on_drop_requested(self.thresholds, id, now);
+            progress.on_isr_removal_requested(self.thresholds, id, now);
 
             // A broker that applies no metadata cannot follow a leader that was elected since. Its
             // stall behind that leader says nothing about its disk.
@@ -249,7 +268,8 @@ impl BrokerMonitor {
             }
         }
 
-        // This request supersedes earlier requests to drop the followers that it keeps.
+        // A follower that the leader keeps in `new_isr` no longer counts as stalled because of an
+        // earlier request to drop it.
         for replica in &mut progress.replicas {
             if new_isr.contains(&replica.id.0) {
                 replica
@@ -259,8 +279,9 @@ impl BrokerMonitor {
         }
     }
 
-    /// Records that the metadata record at `offset` changes the partition. That record becomes the
-    /// disk test of each stalled follower of the partition that has none yet.
+    /// Records that the metadata record at `offset` changes the partition. Each stalled follower
+    /// can show that its disk works by applying that record, unless it has such an offset to reach
+    /// already.
     pub(super) fn on_partition_changed(&mut self, key: PartitionKey, offset: i64) {
         let Some(progress) = self.sample.partitions.get_mut(&key) else {
             return;
@@ -274,8 +295,8 @@ impl BrokerMonitor {
         }
     }
 
-    /// Whether a follower or a broker's metadata offset has stood still between two observations,
-    /// so that more rounds can lead to a diagnosis.
+    /// Whether a follower's log end offset or a broker's metadata offset has stood still between
+    /// two observations, so that further queries could reveal a sick broker.
     #[must_use]
     pub fn has_suspicion(&self) -> bool {
         let mut stalls = self
@@ -287,12 +308,12 @@ impl BrokerMonitor {
             .brokers
             .values()
             .filter_map(|observed| observed.applied_offset);
-        stalls.any(|(_, stall)| stall.has_persisted())
+        stalls.any(|(_, stall)| stall.was_observed_again())
             || offsets.any(|applied| applied.stuck_ms() > 0)
     }
 
-    /// Updates the sample from the metadata, and returns the queries to send in this round. A
-    /// broker for which `listener_of` returns `None` gets no query.
+    /// Starts a round of log end offset queries: updates the set of monitored partitions, and
+    /// returns the queries to send. A broker for which `listener_of` returns `None` gets no query.
     pub fn start_round<'a>(
         &mut self,
         image: &'a Image,
@@ -301,12 +322,13 @@ impl BrokerMonitor {
     ) -> Vec<LogQuery> {
         let thresholds = self.thresholds;
         self.forget_departed_brokers(image, now);
-        self.sample.refresh(image, thresholds, now);
-        let mut queries = self.start_commit_queries(image, now, &listener_of);
+        self.sample
+            .update_and_evict_partitions(image, thresholds, now);
+        let mut queries = self.start_high_watermark_queries(image, now, &listener_of);
 
-        // In a large cluster, the brokers take turns.
-        let rounds_per_cycle = Self::rounds_per_cycle(image);
-        let cycle_ms = rounds_per_cycle as u64 * thresholds.round_interval_ms;
+        // In a large cluster, each round of queries goes to only a part of the brokers.
+        let rounds_to_query_all_brokers = Self::rounds_to_query_all_brokers(image);
+        let cycle_ms = rounds_to_query_all_brokers as u64 * thresholds.round_interval_ms;
         self.rounds_started += 1;
         let is_due = |id| {
             self.observations(id)
@@ -315,15 +337,15 @@ impl BrokerMonitor {
         let targets: Vec<_> = image
             .brokers()
             .values()
-            .skip(self.rounds_started % rounds_per_cycle)
-            .step_by(rounds_per_cycle)
+            .skip(self.rounds_started % rounds_to_query_all_brokers)
+            .step_by(rounds_to_query_all_brokers)
             .filter(|broker| broker.is_active() && is_due(broker.id))
             .filter_map(|broker| Some((broker, listener_of(broker)?)))
             .collect();
         let target_ids = || targets.iter().map(|(broker, _)| broker.id);
 
         self.sample
-            .fill_free_slots(image, target_ids(), now, now.plus_ms(3 * cycle_ms));
+            .add_partitions_up_to_limit(image, target_ids(), now, now.plus_ms(3 * cycle_ms));
         let silent = self.silent_brokers(image, now, cycle_ms + thresholds.round_interval_ms);
         let plans = self.partitions_to_query(target_ids(), &silent);
 
@@ -352,8 +374,8 @@ impl BrokerMonitor {
         queries
     }
 
-    /// For each of `brokers`, the sampled partitions to ask it about. `silent` are the brokers that
-    /// have not answered recently.
+    /// For each of `brokers`, the monitored partitions to ask it about. `silent` are the brokers
+    /// that have not answered a log query recently.
     fn partitions_to_query(
         &self,
         brokers: impl Iterator<Item = NodeId>,
@@ -384,7 +406,7 @@ impl BrokerMonitor {
     }
 
     /// Starts the queries for the high watermarks of the brokers that apply no metadata.
-    fn start_commit_queries<'a>(
+    fn start_high_watermark_queries<'a>(
         &mut self,
         image: &'a Image,
         now: Instant,
@@ -413,8 +435,8 @@ impl BrokerMonitor {
         queries
     }
 
-    /// Forgets the registrations that have ended, and stops tracking a stuck broker once it has
-    /// sent no heartbeat for a session timeout.
+    /// Forgets the brokers whose registrations have ended. Also stops tracking the high watermarks
+    /// of a broker that has sent no heartbeat for a session timeout.
     fn forget_departed_brokers(&mut self, image: &Image, now: Instant) {
         let session_ms = self.thresholds.session_ms;
         self.brokers.retain(|id, observed| {
@@ -422,7 +444,7 @@ impl BrokerMonitor {
                 .applied_offset
                 .is_none_or(|applied| now.since(applied.last_heartbeat_at) > session_ms);
             if has_expired {
-                observed.stop_stuck_tracking();
+                observed.stop_tracking_stuck_broker();
             }
             image
                 .broker(*id)
@@ -478,7 +500,7 @@ impl BrokerMonitor {
                     observed.is_query_unanswered = false;
                 }
                 Err(failure) if failure.is_refusal() => {
-                    observed.next_query_at = now.plus_ms(REFUSAL_BACKOFF_MS);
+                    observed.next_query_at = now.plus_ms(REFUSED_CREDENTIALS_BACKOFF_MS);
                 }
                 Err(_) => observed.next_query_at = now.plus_ms(round_interval_ms),
             }
@@ -486,7 +508,7 @@ impl BrokerMonitor {
             commits.on_answer(answer, now);
         }
 
-        let read = TimeBounds {
+        let read = ObservedTimeRange {
             after: sent_at,
             by: now,
         };
@@ -522,14 +544,20 @@ impl BrokerMonitor {
 
     /// Records the log end offset of the replica on broker `id`. If the log has grown, that shows
     /// that this broker can write, and for a follower also that its leader serves fetches.
-    fn record_log_end(&mut self, key: PartitionKey, id: NodeId, offset: i64, read: TimeBounds) {
+    fn record_log_end(
+        &mut self,
+        key: PartitionKey,
+        id: NodeId,
+        offset: i64,
+        read: ObservedTimeRange,
+    ) {
         let Some(progress) = self.sample.partitions.get_mut(&key) else {
             return;
         };
         let Some(append) = progress.record_log_end(id, offset, read) else {
             return;
         };
-        progress.sampled_until = read.by.plus_ms(SAMPLED_AFTER_WRITE_MS);
+        progress.monitored_until = read.by.plus_ms(MONITORED_AFTER_WRITE_MS);
 
         let is_follower = id != progress.leader;
         if let Some(writer) = self.brokers.get_mut(&id) {

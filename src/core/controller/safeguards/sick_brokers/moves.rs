@@ -12,9 +12,10 @@ use crate::image::{FoundPartition, ScanPosition};
 use crate::records::VersionedRecord;
 use crate::types::{Illness, NodeId};
 
-/// Builds `PartitionChangeRecord`s from the metadata and the monitor's evidence. It changes no
-/// state: a record has an effect only if the caller writes it.
-pub(super) struct MovePlanner<'a> {
+/// Builds the `PartitionChangeRecord`s for the failover of sick brokers, from the metadata and the
+/// brokers' observed health. It changes no state: a record has an effect only if the caller writes
+/// it.
+pub(super) struct FailoverPlanner<'a> {
     pub view: &'a View<'a>,
     pub monitor: &'a BrokerMonitor,
     pub rules: Rules<'a>,
@@ -22,7 +23,7 @@ pub(super) struct MovePlanner<'a> {
     min_isr_defaults: Defaults,
 }
 
-impl<'a> MovePlanner<'a> {
+impl<'a> FailoverPlanner<'a> {
     pub(super) fn new(view: &'a View<'a>, monitor: &'a BrokerMonitor) -> Self {
         Self {
             view,
@@ -39,7 +40,7 @@ impl<'a> MovePlanner<'a> {
             .is_applying_metadata(NodeId(id), self.view.now.instant)
     }
 
-    /// Whether the broker keeps up with the metadata log, and is not in quarantine.
+    /// Whether the broker keeps up with the metadata log, and is not in `kraftd.sick.brokers`.
     pub(super) fn is_healthy(&self, id: i32) -> bool {
         self.is_applying_metadata(id) && !self.rules.sick.contains(id)
     }
@@ -59,8 +60,8 @@ impl<'a> MovePlanner<'a> {
             && partition.isr().iter().all(has_spare_under)
     }
 
-    /// Whether the ISR has exactly `min.insync.replicas` members. Removing a hung one then restores
-    /// no writes, and even ends them if only the metadata of that broker hangs.
+    /// Whether the ISR has exactly `min.insync.replicas` members. Removing a hung broker then
+    /// restores no `acks=all` writes, and even stops them if that broker still replicates.
     pub(super) fn is_at_min_isr(&self, found: FoundPartition<'_>) -> bool {
         let min_isr = self.min_isr_defaults.with_config(found.topic.config());
         found.state.isr().len() == min_isr.needed(found.state)
@@ -132,7 +133,7 @@ impl<'a> MovePlanner<'a> {
     }
 
     /// The record that moves the leadership from a quarantined leader to a healthy replica, or
-    /// `None` if the leader must stay. `verdict` is the leader's illness, if one is current.
+    /// `None` if the leader must stay. `verdict` is the leader's current diagnosis, if any.
     pub(super) fn plan_leader_move(
         &self,
         found: FoundPartition<'a>,
@@ -140,15 +141,17 @@ impl<'a> MovePlanner<'a> {
     ) -> Option<VersionedRecord> {
         let partition = found.state;
 
-        // A leader that applies no metadata would not learn of the move. It stays if the move would
-        // restore no writes, or if it may still acknowledge writes that a new leader would drop.
+        // A leader that applies no metadata would not learn that it was replaced. It stays if a new
+        // leader could take no `acks=all` writes, or if it may still acknowledge writes that a new
+        // leader would drop.
         if !self.is_applying_metadata(partition.leader())
             && (self.is_at_min_isr(found) || self.may_still_commit(found))
         {
             return None;
         }
 
-        // An ELR member can lack many `acks=1` messages, so it takes over only after a verdict.
+        // An ELR member can lack many `acks=1` messages, so it takes over only from a leader that
+        // is currently diagnosed as sick.
         let is_alone_in_isr = partition.isr().len() == 1;
         let candidates = if is_alone_in_isr && verdict.is_some() {
             partition.elr()

@@ -4,20 +4,21 @@ use super::thresholds::SicknessThresholds;
 use crate::image::{Broker, Image, Partition};
 use crate::types::{BrokerEpoch, Instant, NodeId};
 
-/// The bounds on the time of an event that was observed through queries: it happened later than
+/// The interval in which a broker read or appended to a log, as far as our queries show: later than
 /// `after`, and no later than `by`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct TimeBounds {
+pub(super) struct ObservedTimeRange {
     pub after: Instant,
     pub by: Instant,
 }
 
 /// A replica's log end offset, as one query has found it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct LogEndSample {
+pub(super) struct ObservedLogEnd {
     pub offset: i64,
-    /// From the sending of the query to the arrival of its answer.
-    read: TimeBounds,
+    /// When the broker read this offset: between the sending of the query and the arrival of its
+    /// answer.
+    read: ObservedTimeRange,
 }
 
 /// A period in which a follower is behind its leader, and its log end offset does not advance.
@@ -26,7 +27,7 @@ pub(super) struct FollowerStall {
     pub since: Instant,
     /// When the last query was sent that showed this stall. We take the time of the query, because
     /// a late answer does not prove a longer stall.
-    pub sampled_at: Option<Instant>,
+    pub observed_at: Option<Instant>,
     /// When the leader or the controller last wanted to drop the follower from the ISR.
     pub drop_requested_at: Option<Instant>,
     /// Whether the follower was in the ISR when the stall began.
@@ -41,49 +42,51 @@ impl FollowerStall {
     const fn new(since: Instant, began_in_sync: bool) -> Self {
         Self {
             since,
-            sampled_at: None,
+            observed_at: None,
             drop_requested_at: None,
             began_in_sync,
             disk_test_offset: None,
         }
     }
 
-    /// Whether a recent sample shows that the stall has lasted for at least `duration_ms`.
-    pub(super) fn is_sampled_for(
+    /// Whether a recent log end offset query shows that the follower has stalled for at least
+    /// `duration_ms`.
+    pub(super) fn is_observed_for(
         &self,
         duration_ms: u64,
         thresholds: SicknessThresholds,
         now: Instant,
     ) -> bool {
-        self.sampled_at.is_some_and(|sampled_at| {
-            sampled_at.since(self.since) >= duration_ms
-                && now.since(sampled_at) <= thresholds.long_window_ms
+        self.observed_at.is_some_and(|observed_at| {
+            observed_at.since(self.since) >= duration_ms
+                && now.since(observed_at) <= thresholds.long_window_ms
         })
     }
 
-    /// Whether the stall has lasted long enough to count as evidence for a verdict.
+    /// Whether the follower has stalled for long enough to count in the diagnosis of sick brokers.
     pub(super) fn is_confirmed(&self, thresholds: SicknessThresholds, now: Instant) -> bool {
         // A leader also drops a follower that merely advances too slowly. So a request to drop it
-        // counts only after samples have had the time to show an advance.
+        // from the ISR counts only after our queries have had the time to show an advance.
         let is_old_enough = |requested_at| now.since(requested_at) >= thresholds.short_window_ms;
-        self.is_sampled_for(thresholds.session_ms, thresholds, now)
+        self.is_observed_for(thresholds.session_ms, thresholds, now)
             || self.drop_requested_at.is_some_and(is_old_enough)
     }
 
-    /// The time of the latest evidence that the follower is still stalled.
+    /// When a log query or a request to shrink the ISR last showed that the follower is still
+    /// stalled.
     pub(super) fn last_seen(&self) -> Instant {
-        self.sampled_at
+        self.observed_at
             .max(self.drop_requested_at)
             .unwrap_or(self.since)
     }
 
     /// Whether the stall was observed again after its beginning.
-    pub(super) fn has_persisted(&self) -> bool {
+    pub(super) fn was_observed_again(&self) -> bool {
         self.last_seen() > self.since
     }
 }
 
-/// What the monitor knows of one replica of a sampled partition.
+/// The log end offset and the stall, if any, of one replica of a monitored partition.
 #[derive(Debug)]
 pub(super) struct ReplicaProgress {
     pub id: NodeId,
@@ -91,33 +94,33 @@ pub(super) struct ReplicaProgress {
     pub is_in_sync: bool,
     /// The broker does not have the replica, or does not know the partition's current leader epoch.
     pub is_unaware_of_leader: bool,
-    pub log_end: Option<LogEndSample>,
+    pub log_end: Option<ObservedLogEnd>,
     pub stall: Option<FollowerStall>,
 }
 
-/// What the monitor knows of one sampled partition under its current leader.
+/// The replication progress of one monitored partition under its current leader.
 #[derive(Debug)]
 pub(super) struct PartitionProgress {
     pub leader: NodeId,
     pub leader_epoch: i32,
     /// The replicas on active brokers, including the leader.
     pub replicas: Vec<ReplicaProgress>,
-    /// The partition stays in the sample until this time, even if it gets no writes.
-    pub sampled_until: Instant,
+    /// The partition stays monitored until this time, even if it gets no writes.
+    pub monitored_until: Instant,
 }
 
 impl PartitionProgress {
-    pub(super) const fn new(sampled_until: Instant) -> Self {
+    pub(super) const fn new(monitored_until: Instant) -> Self {
         Self {
             leader: NodeId::NONE,
             leader_epoch: -1,
             replicas: Vec::new(),
-            sampled_until,
+            monitored_until,
         }
     }
 
-    /// Takes the leader, the replicas and the ISR from the metadata. Forgets the observations that
-    /// belong to another leader or to an earlier registration of a broker.
+    /// Updates the leader, the replicas and the ISR from the metadata. Forgets the log end offsets
+    /// and stalls that were observed under another leader, or in an earlier broker epoch.
     pub(super) fn apply_metadata(
         &mut self,
         image: &Image,
@@ -125,7 +128,7 @@ impl PartitionProgress {
         is_throttled: impl Fn() -> bool,
     ) {
         // Below metadata.version 3.6-IV0, shrinking the ISR increases the leader epoch. So an
-        // increase by one under the same leader keeps the observations.
+        // increase by one under the same leader keeps the observed log end offsets.
         let leader = NodeId(partition.leader());
         let leader_epoch = partition.leader_epoch();
         if leader != self.leader || leader_epoch.abs_diff(self.leader_epoch) > 1 {
@@ -183,20 +186,22 @@ impl PartitionProgress {
             .filter(|replica| replica.id != self.leader)
     }
 
-    /// The followers that have a stall, confirmed or not, each with that stall.
+    /// The followers that are behind the leader and have not advanced, however briefly, each with
+    /// its stall.
     pub(super) fn stalls(&self) -> impl Iterator<Item = (&ReplicaProgress, &FollowerStall)> {
         self.followers()
             .filter_map(|follower| Some((follower, follower.stall.as_ref()?)))
     }
 
-    /// Records the log end offset of the replica on broker `id`, and starts or ends stalls. If the
-    /// log has grown since the previous sample, returns the bounds on when it grew.
+    /// Records the log end offset of the replica on broker `id`, and updates which followers are
+    /// stalled. If the log has grown since the previous query, returns the interval in which it
+    /// grew.
     pub(super) fn record_log_end(
         &mut self,
         id: NodeId,
         offset: i64,
-        read: TimeBounds,
-    ) -> Option<TimeBounds> {
+        read: ObservedTimeRange,
+    ) -> Option<ObservedTimeRange> {
         let replica = self.replica_mut(id)?;
         let has_newer_sample = replica
             .log_end
@@ -205,14 +210,14 @@ impl PartitionProgress {
             return None;
         }
 
-        let previous = replica.log_end.replace(LogEndSample { offset, read });
+        let previous = replica.log_end.replace(ObservedLogEnd { offset, read });
         replica.is_unaware_of_leader = false;
         if previous.is_some_and(|previous| previous.offset != offset) {
             replica.stall = None;
         }
 
-        // Each replica behind the leader has a stall until its offset changes. Only a later sample
-        // of the same replica shows that the stall goes on.
+        // Each replica behind the leader counts as stalled until its log end offset changes. Only a
+        // later query of the same replica shows that the stall goes on.
         if let Some(leader_end) = self
             .replica_mut(self.leader)
             .and_then(|leader| leader.log_end)
@@ -227,27 +232,27 @@ impl PartitionProgress {
                 let new_stall = FollowerStall::new(read.by, replica.is_in_sync);
                 let stall = replica.stall.get_or_insert(new_stall);
                 if replica.id == id && previous.is_some() && read.after > stall.since {
-                    stall.sampled_at = Some(read.after);
+                    stall.observed_at = Some(read.after);
                 }
             }
         }
 
         let shorter = previous.filter(|previous| previous.offset < offset)?;
-        Some(TimeBounds {
+        Some(ObservedTimeRange {
             after: shorter.read.after,
             by: read.by,
         })
     }
 
-    /// The follower that must be the one that holds the high watermark back, because all other ISR
-    /// members were beyond `high_watermark` before it was read. `None` unless exactly one fits.
+    /// The one in-sync follower whose log must end at `high_watermark`, because all other ISR
+    /// members were beyond that offset before it was read. `None` unless exactly one follower fits.
     pub(super) fn follower_at_high_watermark(
         &self,
         high_watermark: i64,
-        read: TimeBounds,
+        read: ObservedTimeRange,
     ) -> Option<NodeId> {
         let was_beyond =
-            |end: LogEndSample| end.offset > high_watermark && end.read.after <= read.after;
+            |end: ObservedLogEnd| end.offset > high_watermark && end.read.after <= read.after;
         let mut candidates = self
             .replicas
             .iter()
@@ -259,7 +264,7 @@ impl PartitionProgress {
 
     /// Records that the leader or the controller wants to drop follower `id` from the ISR. If no
     /// stall was known, the follower counts as stalled for one session timeout already.
-    pub(super) fn on_drop_requested(
+    pub(super) fn on_isr_removal_requested(
         &mut self,
         thresholds: SicknessThresholds,
         id: NodeId,
@@ -274,9 +279,14 @@ impl PartitionProgress {
         }
     }
 
-    /// Forgets old requests to drop followers that are still in the ISR. A refused request counts
-    /// as evidence for only one session timeout, because nothing would show the end of that stall.
-    pub(super) fn expire_drop_requests(&mut self, thresholds: SicknessThresholds, now: Instant) {
+    /// Forgets old requests to drop followers that are still in the ISR. A refused ISR shrink marks
+    /// a follower as stalled for only one session timeout, because nothing would show the end of
+    /// that stall.
+    pub(super) fn expire_isr_removal_requests(
+        &mut self,
+        thresholds: SicknessThresholds,
+        now: Instant,
+    ) {
         let lifetime_ms = thresholds.session_ms + thresholds.short_window_ms;
         for replica in self
             .replicas
@@ -289,7 +299,7 @@ impl PartitionProgress {
                     .is_some_and(|at| now.since(at) > lifetime_ms)
             {
                 stall.drop_requested_at = None;
-                if stall.sampled_at.is_none() {
+                if stall.observed_at.is_none() {
                     replica.stall = None;
                 }
             }

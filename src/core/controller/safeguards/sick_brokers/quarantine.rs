@@ -5,16 +5,17 @@
 //! The backoff before the next probation doubles with each failure.
 
 use super::evacuation::{Evacuation, EvacuationStatus};
-use super::fault_isolation::{LinkTest, LinkTestStatus};
-use super::moves::{MovePlanner, isr_without};
+use super::fault_isolation::{FollowerFetchTest, FollowerFetchTestStatus};
+use super::moves::{FailoverPlanner, isr_without};
 use crate::controller::View;
 use crate::controller::partitions::leaders::CHECKS_MAX;
 use crate::image::{Broker, FoundPartition, ScanPosition};
 use crate::records::VersionedRecord;
 use crate::types::{BrokerEpoch, Illness, Instant};
 
-/// The longest backoff before a probation, in multiples of the first backoff.
-const BACKOFF_FACTOR_MAX: u64 = 10;
+/// The longest backoff before a sick broker is tried as a leader again, in multiples of the first
+/// backoff.
+const PROBATION_BACKOFF_FACTOR_MAX: u64 = 10;
 
 /// The brokers' `replica.lag.time.max.ms`, after which a leader drops a lagging follower. We assume
 /// that the controller's static config has the same value as theirs.
@@ -26,19 +27,23 @@ pub(super) fn replica_lag_max_ms(view: &View<'_>) -> u64 {
         .map_or(30_000, u64::from)
 }
 
-/// How long a quarantined broker waits for its next probation after this number of `failures`.
+/// How long a quarantined broker waits for its next trial as a leader after this number of
+/// `failures`.
 pub(super) fn probation_backoff_ms(view: &View<'_>, failures: u32) -> u64 {
-    replica_lag_max_ms(view) * 2_u64.saturating_pow(failures).min(BACKOFF_FACTOR_MAX)
+    replica_lag_max_ms(view)
+        * 2_u64
+            .saturating_pow(failures)
+            .min(PROBATION_BACKOFF_FACTOR_MAX)
 }
 
 /// The illness that was diagnosed for one registration of a broker.
 #[derive(Clone, Copy, Debug)]
-struct EpochVerdict {
+struct BrokerEpochDiagnosis {
     broker_epoch: BrokerEpoch,
     illness: Illness,
 }
 
-/// Whether a broker's quarantine ends in this round.
+/// Whether a broker is removed from `kraftd.sick.brokers` now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReleaseDecision {
     Release,
@@ -48,15 +53,17 @@ pub(super) enum ReleaseDecision {
 /// The active controller's in-memory state for one broker in `kraftd.sick.brokers`.
 #[derive(Debug)]
 pub(super) struct Quarantine {
-    /// The verdict that evacuations act on. "Hung" lasts until the broker applies metadata again,
-    /// and "unreachable" until the end of the first evacuation.
-    verdict: Option<EpochVerdict>,
-    /// The metadata offset that the broker must apply before it is unfenced or gets a probation.
+    /// The diagnosis that determines how partitions are taken from the broker. "Hung" lasts until
+    /// the broker applies metadata again, and "unreachable" until the first pass over its
+    /// partitions ends.
+    verdict: Option<BrokerEpochDiagnosis>,
+    /// The metadata offset that the broker must apply before it is unfenced or tried as a leader.
     pub required_offset: i64,
-    /// The number of failed probations and relapses, which determines the backoff.
+    /// How often the broker has failed a trial as a leader or has fallen sick again. This sets the
+    /// backoff before its next trial.
     pub failures: u32,
     next_probation_at: Instant,
-    probation: Option<LinkTest>,
+    probation: Option<FollowerFetchTest>,
     evacuation: Option<Evacuation>,
 }
 
@@ -75,12 +82,12 @@ impl Quarantine {
         }
     }
 
-    /// Restarts the quarantine after a new verdict, and begins to move the broker's leaders. A
-    /// running probation counts as failed.
+    /// Restarts the quarantine after a new diagnosis, and begins to move the broker's leaders. A
+    /// running trial as a leader counts as failed.
     pub(super) fn on_verdict(&mut self, view: &View<'_>, broker: &Broker, illness: Illness) {
         self.fail_probation(view);
         *self = Self {
-            verdict: Some(EpochVerdict {
+            verdict: Some(BrokerEpochDiagnosis {
                 broker_epoch: broker.epoch,
                 illness,
             }),
@@ -89,13 +96,14 @@ impl Quarantine {
         };
     }
 
-    /// Withdraws the verdict "hung", because the broker has applied more metadata.
+    /// Withdraws the diagnosis "hung", because the broker has applied more metadata.
     pub(super) fn on_metadata_applied(&mut self) {
         self.verdict
             .take_if(|verdict| verdict.illness == Illness::Hung);
     }
 
-    /// Ends the broker's probation as failed, if one is running, and extends the backoff.
+    /// Ends the broker's trial as a leader as failed, if one is running, and extends the backoff
+    /// before the next trial.
     pub(super) fn fail_probation(&mut self, view: &View<'_>) {
         let Some(probation) = self.probation.take() else {
             return;
@@ -117,10 +125,10 @@ impl Quarantine {
     /// Returns the next batch of records that take partitions away from the broker.
     pub(super) fn continue_evacuation(
         &mut self,
-        planner: &MovePlanner<'_>,
+        planner: &FailoverPlanner<'_>,
         broker: &Broker,
     ) -> Vec<VersionedRecord> {
-        // A verdict does not carry over to a restarted broker.
+        // A diagnosis does not carry over to a restarted broker.
         let illness = self
             .verdict
             .filter(|verdict| verdict.broker_epoch == broker.epoch)
@@ -144,11 +152,12 @@ impl Quarantine {
         records
     }
 
-    /// Decides, once in each round, whether the quarantine ends. On the way, this schedules another
-    /// evacuation, and evaluates the running probation or adds the start of one to `records`.
-    pub(super) fn decide_release(
+    /// Advances the quarantine at each periodic health check, and returns whether it ends. This
+    /// restarts the pass that moves the broker's leaders away. It also evaluates the broker's
+    /// running trial as a leader, or adds the start of one to `records`.
+    pub(super) fn advance_quarantine_and_decide_release(
         &mut self,
-        planner: &MovePlanner<'_>,
+        planner: &FailoverPlanner<'_>,
         broker: &Broker,
         records: &mut Vec<VersionedRecord>,
     ) -> ReleaseDecision {
@@ -164,22 +173,24 @@ impl Quarantine {
                 .monitor
                 .applied_offset(broker.id)
                 .is_some_and(|applied| {
-                    applied.is_keeping_up(thresholds, now) && applied.offset >= self.required_offset
+                    applied.is_keeping_up_with_metadata(thresholds, now)
+                        && applied.offset >= self.required_offset
                 });
 
         if let Some(probation) = self.probation {
             let has_stall = has_stalled_follower(planner, probation);
             match probation.status(view.image, now) {
-                LinkTestStatus::Passed if has_recovered && !has_stall => {
+                FollowerFetchTestStatus::Passed if has_recovered && !has_stall => {
                     return ReleaseDecision::Release;
                 }
-                LinkTestStatus::Running if !has_stall => {}
+                FollowerFetchTestStatus::Running if !has_stall => {}
                 _ => self.fail_probation(view),
             }
             return ReleaseDecision::KeepInQuarantine;
         }
 
-        // A probation starts only in a round without other changes, so no partition changes twice.
+        // The broker's trial as a leader starts only if `records` is empty, so no partition changes
+        // twice.
         if !has_recovered || now < self.next_probation_at || !records.is_empty() {
             return ReleaseDecision::KeepInQuarantine;
         }
@@ -192,15 +203,16 @@ impl Quarantine {
             return ReleaseDecision::KeepInQuarantine;
         }
 
-        // While no follower has returned to the partitions that the broker has kept, a probation
-        // would only stop the writes to one more partition.
+        // While no follower has rejoined the partitions that the broker still leads, trying it as
+        // the leader of another partition would only stop the writes there too.
         self.next_probation_at = now.plus_ms(thresholds.session_ms);
-        if leads_only_without_followers(planner, broker) {
+        if is_alone_in_all_isrs_it_leads(planner, broker) {
             return ReleaseDecision::KeepInQuarantine;
         }
         records.extend(self.start_probation(planner, broker));
 
-        // A broker that shares no partition with another broker could never pass a probation.
+        // A broker that shares no partition with another broker could never pass a trial as a
+        // leader, so it is released without one.
         let is_shared = |found: FoundPartition<'_>| {
             let replicas = found.state.replicas();
             replicas.len() > 1 && replicas.contains(&broker.id.0)
@@ -215,7 +227,7 @@ impl Quarantine {
     /// Returns the record that makes the broker the leader of one partition, if one is suitable.
     fn start_probation(
         &mut self,
-        planner: &MovePlanner<'_>,
+        planner: &FailoverPlanner<'_>,
         broker: &Broker,
     ) -> Option<VersionedRecord> {
         let view = planner.view;
@@ -244,7 +256,7 @@ impl Quarantine {
             found.topic.name(),
             found.index
         );
-        self.probation = Some(LinkTest {
+        self.probation = Some(FollowerFetchTest {
             partition: found.key(),
             leader: id,
             removed_follower,
@@ -254,10 +266,10 @@ impl Quarantine {
     }
 }
 
-/// The partition for the probation of `broker`: one that has it in the ISR, has a healthy leader,
-/// and whose ISR members all apply metadata.
+/// The partition in which `broker` is tried as a leader: one that has it in the ISR, has a healthy
+/// leader, and whose ISR members all apply metadata.
 fn choose_probation_partition<'a>(
-    planner: &MovePlanner<'a>,
+    planner: &FailoverPlanner<'a>,
     broker: &Broker,
 ) -> Option<FoundPartition<'a>> {
     let id = broker.id.0;
@@ -272,8 +284,8 @@ fn choose_probation_partition<'a>(
                 .all(|member| planner.is_applying_metadata(*member))
     };
 
-    // A spare follower makes the probation short. A partition that prefers this broker as its
-    // leader need not move again afterwards.
+    // The trial is short if the ISR can spare a follower, whose return then shows that the leader
+    // works. A partition that prefers this broker as its leader need not move again afterwards.
     let drawbacks = |found: &FoundPartition<'_>| {
         let lacks_spare_follower = !planner.has_spare_follower(*found);
         let prefers_other_leader = found.state.replicas().first() != Some(&id);
@@ -295,20 +307,21 @@ fn choose_probation_partition<'a>(
         .min_by_key(drawbacks)
 }
 
-/// Whether samples show a stalled follower in the partition of this `probation`.
-fn has_stalled_follower(planner: &MovePlanner<'_>, probation: LinkTest) -> bool {
+/// Whether log end offset queries show a stalled follower in the partition that the broker leads on
+/// trial.
+fn has_stalled_follower(planner: &FailoverPlanner<'_>, probation: FollowerFetchTest) -> bool {
     let thresholds = planner.monitor.thresholds;
     let now = planner.view.now.instant;
     let progress = planner.monitor.sample.partitions.get(&probation.partition);
     progress
         .into_iter()
         .flat_map(|progress| progress.stalls())
-        .any(|(_, stall)| stall.is_sampled_for(thresholds.long_window_ms, thresholds, now))
+        .any(|(_, stall)| stall.is_observed_for(thresholds.long_window_ms, thresholds, now))
 }
 
 /// Whether `broker` still leads partitions that a healthy replica could follow, and is alone in the
 /// ISR of each of them.
-fn leads_only_without_followers(planner: &MovePlanner<'_>, broker: &Broker) -> bool {
+fn is_alone_in_all_isrs_it_leads(planner: &FailoverPlanner<'_>, broker: &Broker) -> bool {
     let largest_isr = planner
         .view
         .image

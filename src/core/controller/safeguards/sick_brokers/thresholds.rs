@@ -6,11 +6,12 @@
 pub(super) struct SicknessThresholds {
     /// 9 s, the session timeout. A follower that does not advance for this long has stalled.
     pub session_ms: u64,
-    /// 6 s, or three heartbeat intervals. An observation counts as recent for this long.
+    /// 6 s, or three heartbeat intervals. An observed log append or follower stall counts as recent
+    /// for this long.
     pub long_window_ms: u64,
     /// 4.5 s. A broker that sends no heartbeat for longer than this counts as paused.
     pub heartbeat_gap_ms: u64,
-    /// 3 s, which is enough to sample a log end offset twice.
+    /// 3 s, which is enough to query a log end offset twice.
     pub short_window_ms: u64,
     /// 1 s, the interval between two rounds of queries to the brokers.
     pub round_interval_ms: u64,

@@ -13,7 +13,7 @@ use crate::types::{Diagnosis, Illness, Instant, NodeId};
 
 /// What the other followers of a partition do while one follower stalls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum OtherFollowers {
+pub(super) enum OtherFollowersProgress {
     /// No other follower is in sync or stalls.
     None,
     AllAdvance,
@@ -21,33 +21,36 @@ pub(super) enum OtherFollowers {
     Unclear,
 }
 
-/// A follower of one partition whose stall has lasted long enough to count as evidence.
+/// A follower of one partition that has stalled for long enough to count in the diagnosis of sick
+/// brokers.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ConfirmedStall<'a> {
     pub key: PartitionKey,
     pub leader: NodeId,
     pub follower: &'a ReplicaProgress,
     pub stall: &'a FollowerStall,
-    pub other_followers: OtherFollowers,
+    pub other_followers: OtherFollowersProgress,
 }
 
 impl BrokerMonitor {
-    /// The verdicts on the active brokers that seem sick, in the order of their ids.
+    /// The diagnoses of the active brokers that seem sick, in the order of their ids.
     #[must_use]
     pub fn diagnoses(&self, image: &Image, now: Instant) -> Vec<Diagnosis> {
-        StallPattern::new(self, image, now).diagnoses()
+        FollowerStallPattern::new(self, image, now).diagnoses()
     }
 }
 
-/// The applied metadata offsets against which the offset of a stuck broker is compared.
-struct ClusterOffsets {
+/// The metadata offsets that the other brokers have applied, to tell whether a broker with a stuck
+/// offset is behind them.
+struct BrokerMetadataOffsets {
     active_broker_count: usize,
     /// The offsets of the active brokers that keep up with the metadata, in ascending order.
     healthy_offsets: Vec<i64>,
 }
 
-/// All follower stalls in the sample at one moment, indexed by follower and by leader.
-pub(super) struct StallPattern<'a> {
+/// All follower stalls in the monitored partitions at one moment, indexed by follower and by
+/// leader. Sick brokers are diagnosed from them.
+pub(super) struct FollowerStallPattern<'a> {
     monitor: &'a BrokerMonitor,
     image: &'a Image,
     thresholds: SicknessThresholds,
@@ -57,13 +60,14 @@ pub(super) struct StallPattern<'a> {
     by_follower: BTreeMap<NodeId, Vec<usize>>,
     /// For each leader, the indexes in `confirmed` of the stalls of its followers.
     by_leader: BTreeMap<NodeId, Vec<usize>>,
-    /// Computed only when needed, for the first broker whose metadata offset is stuck.
-    cluster_offsets: OnceCell<ClusterOffsets>,
+    /// The metadata offsets of the healthy brokers. They are collected only once a broker's offset
+    /// is stuck.
+    cluster_offsets: OnceCell<BrokerMetadataOffsets>,
     /// For each follower, the leaders behind which it has a suspected or a confirmed stall.
     leaders_stalled_behind: BTreeMap<NodeId, BTreeSet<NodeId>>,
 }
 
-impl<'a> StallPattern<'a> {
+impl<'a> FollowerStallPattern<'a> {
     pub(super) fn new(monitor: &'a BrokerMonitor, image: &'a Image, now: Instant) -> Self {
         let mut pattern = Self {
             monitor,
@@ -80,9 +84,10 @@ impl<'a> StallPattern<'a> {
         for (&key, progress) in &monitor.sample.partitions {
             let leader = progress.leader;
             for (follower, stall) in progress.stalls() {
-                // A replica that has failed for good says nothing about its broker.
+                // An out-of-sync replica that its broker lacks, or whose leader it does not know,
+                // says nothing about that broker's health.
                 let has_failed = !follower.is_in_sync && follower.is_unaware_of_leader;
-                if pattern.is_suspected(stall) && !has_failed {
+                if pattern.shows_signs_of_stall(stall) && !has_failed {
                     pattern
                         .leaders_stalled_behind
                         .entry(follower.id)
@@ -112,16 +117,17 @@ impl<'a> StallPattern<'a> {
         pattern
     }
 
-    /// Whether there is first evidence of a stall: a request to drop the follower from the ISR, or
-    /// samples that span the short window. Every confirmed stall is also suspected.
-    fn is_suspected(&self, stall: &FollowerStall) -> bool {
+    /// Whether the follower shows first signs of a stall: a request to drop it from the ISR, or no
+    /// advance for a third of a session timeout. Every confirmed stall is also suspected.
+    fn shows_signs_of_stall(&self, stall: &FollowerStall) -> bool {
         stall.drop_requested_at.is_some()
-            || stall.is_sampled_for(self.thresholds.short_window_ms, self.thresholds, self.now)
+            || stall.is_observed_for(self.thresholds.short_window_ms, self.thresholds, self.now)
     }
 
-    /// Whether recent samples show that the stall has lasted for a whole session timeout.
-    fn is_sampled_for_session(&self, stall: &FollowerStall) -> bool {
-        stall.is_sampled_for(self.thresholds.session_ms, self.thresholds, self.now)
+    /// Whether recent log end offset queries show that the follower has stalled for a whole session
+    /// timeout.
+    fn is_stalled_for_session_timeout(&self, stall: &FollowerStall) -> bool {
+        stall.is_observed_for(self.thresholds.session_ms, self.thresholds, self.now)
     }
 
     /// Classifies what the partition's other followers do during the `stall` of `follower`.
@@ -130,9 +136,12 @@ impl<'a> StallPattern<'a> {
         progress: &PartitionProgress,
         follower: &ReplicaProgress,
         stall: &FollowerStall,
-    ) -> OtherFollowers {
-        let is_slow =
-            |other: &ReplicaProgress| other.stall.is_some_and(|stall| self.is_suspected(&stall));
+    ) -> OtherFollowersProgress {
+        let is_slow = |other: &ReplicaProgress| {
+            other
+                .stall
+                .is_some_and(|stall| self.shows_signs_of_stall(&stall))
+        };
         let is_ahead = |other: &ReplicaProgress| {
             let ends = other.log_end.zip(follower.log_end);
             ends.is_some_and(|(other_end, stalled_end)| other_end.offset > stalled_end.offset)
@@ -152,18 +161,18 @@ impl<'a> StallPattern<'a> {
             .filter(|other| other.id != follower.id)
             .filter(|other| other.is_in_sync || is_slow(other));
         if others.clone().next().is_none() {
-            OtherFollowers::None
+            OtherFollowersProgress::None
         } else if others.clone().all(advances) {
-            OtherFollowers::AllAdvance
+            OtherFollowersProgress::AllAdvance
         } else if others.all(stalls) {
-            OtherFollowers::AllStall
+            OtherFollowersProgress::AllStall
         } else {
-            OtherFollowers::Unclear
+            OtherFollowersProgress::Unclear
         }
     }
 
     /// The followers that have suspected stalls behind more than one leader.
-    pub(super) fn cut_off_followers(&self) -> Vec<NodeId> {
+    pub(super) fn followers_stalled_on_many_leaders(&self) -> Vec<NodeId> {
         let cut_off = self
             .leaders_stalled_behind
             .iter()
@@ -201,14 +210,14 @@ impl<'a> StallPattern<'a> {
     }
 
     /// Whether any follower has recently replicated from `leader`.
-    fn has_served_recently(&self, leader: NodeId) -> bool {
+    fn has_served_fetch_recently(&self, leader: NodeId) -> bool {
         self.monitor
             .observations(leader)
             .and_then(|observed| observed.served_follower_at)
             .is_some_and(|served_at| self.is_recent(served_at))
     }
 
-    /// Whether the broker has recently appended to any sampled log as a follower.
+    /// Whether the broker has recently appended to any monitored log as a follower.
     fn has_replicated_recently(&self, id: NodeId) -> bool {
         self.monitor
             .observations(id)
@@ -218,7 +227,7 @@ impl<'a> StallPattern<'a> {
 
     /// Whether the stalled follower has applied a change of the partition since the stall began. It
     /// could not have done so with a fetcher that hangs in a disk write.
-    pub(super) fn has_passed_disk_test(&self, stalled: &ConfirmedStall<'_>) -> bool {
+    pub(super) fn has_proven_working_disk(&self, stalled: &ConfirmedStall<'_>) -> bool {
         self.monitor
             .applied_offset(stalled.follower.id)
             .zip(stalled.stall.disk_test_offset)
@@ -226,7 +235,7 @@ impl<'a> StallPattern<'a> {
     }
 
     /// Whether the follower may stall only because it is applying a large metadata change.
-    fn is_excused_by_large_change(&self, stalled: &ConfirmedStall<'_>) -> bool {
+    fn is_applying_large_metadata_change(&self, stalled: &ConfirmedStall<'_>) -> bool {
         self.monitor
             .applied_offset(stalled.follower.id)
             .is_some_and(|applied| {
@@ -249,7 +258,7 @@ impl<'a> StallPattern<'a> {
 
         let cluster = self
             .cluster_offsets
-            .get_or_init(|| self.collect_cluster_offsets());
+            .get_or_init(|| self.collect_broker_metadata_offsets());
         let not_ahead = cluster
             .healthy_offsets
             .partition_point(|other| *other <= applied.offset);
@@ -257,16 +266,16 @@ impl<'a> StallPattern<'a> {
         2 * ahead >= cluster.active_broker_count.max(2) - 1
     }
 
-    fn collect_cluster_offsets(&self) -> ClusterOffsets {
+    fn collect_broker_metadata_offsets(&self) -> BrokerMetadataOffsets {
         let mut healthy_offsets: Vec<_> = self
             .active_brokers()
             .filter_map(|id| self.monitor.applied_offset(id))
-            .filter(|applied| applied.is_keeping_up(self.thresholds, self.now))
+            .filter(|applied| applied.is_keeping_up_with_metadata(self.thresholds, self.now))
             .map(|applied| applied.offset)
             .collect();
         healthy_offsets.sort_unstable();
 
-        ClusterOffsets {
+        BrokerMetadataOffsets {
             active_broker_count: self.active_brokers().count(),
             healthy_offsets,
         }
@@ -278,15 +287,15 @@ impl<'a> StallPattern<'a> {
         let points_to_disk = |stalled: &ConfirmedStall<'_>| {
             matches!(
                 stalled.other_followers,
-                OtherFollowers::None | OtherFollowers::AllAdvance
+                OtherFollowersProgress::None | OtherFollowersProgress::AllAdvance
             ) && !stalled.follower.is_unaware_of_leader
-                && !self.is_excused_by_large_change(stalled)
-                && (self.is_sampled_for_session(stalled.stall)
-                    || !self.has_passed_disk_test(stalled))
+                && !self.is_applying_large_metadata_change(stalled)
+                && (self.is_stalled_for_session_timeout(stalled.stall)
+                    || !self.has_proven_working_disk(stalled))
         };
 
-        // Only appends as a follower clear the broker. With one hung disk of several, it still
-        // writes as a leader, but its fetchers hang.
+        // Only appends as a follower show that the broker is not hung. With one hung disk of
+        // several, it still writes as a leader, but its fetchers hang.
         self.is_metadata_stuck(id, self.thresholds.long_window_ms)
             && !self.has_replicated_recently(id)
             && self.stalls_of_follower(id).any(points_to_disk)
@@ -295,7 +304,8 @@ impl<'a> StallPattern<'a> {
     /// Whether the followers of `leader` seem unable to reach it: at least two stall behind it,
     /// none has replicated from it recently, and all stalled ones work otherwise.
     fn is_unreachable(&self, leader: NodeId) -> bool {
-        // A stall is no evidence if the leader has served a follower since we last saw that stall.
+        // A stall does not count against the leader if a follower has fetched from it since we last
+        // saw that stall.
         let observed = self.monitor.observations(leader);
         let served_at = observed.and_then(|observed| observed.served_follower_at);
         let stalls = self
@@ -303,31 +313,37 @@ impl<'a> StallPattern<'a> {
             .filter(|stalled| served_at <= Some(stalled.stall.last_seen()));
 
         let followers = sorted_unique(stalls.clone().map(|stalled| stalled.follower.id));
-        if followers.len() < 2 || self.has_served_recently(leader) {
+        if followers.len() < 2 || self.has_served_fetch_recently(leader) {
             return false;
         }
 
         let has_fully_stalled_partition = stalls.clone().any(|stalled| {
             matches!(
                 stalled.other_followers,
-                OtherFollowers::None | OtherFollowers::AllStall
+                OtherFollowersProgress::None | OtherFollowersProgress::AllStall
             )
         });
         if !has_fully_stalled_partition {
             return false;
         }
 
-        // Followers that all hang would look the same, so each one must show that it works.
-        let cleared = stalls.filter(|stalled| self.is_follower_cleared(stalled));
+        // Followers that all hang would look like an unreachable leader, so each follower must show
+        // that it works.
+        let cleared = stalls.filter(|stalled| self.is_follower_ruled_out_as_cause(stalled));
         followers == sorted_unique(cleared.map(|stalled| stalled.follower.id))
     }
 
     /// Whether the follower is ruled out as the cause of its stall: it stalls behind no other
-    /// leader, its disk works, and neither broker has faltered in its heartbeats or metadata.
-    fn is_follower_cleared(&self, stalled: &ConfirmedStall<'_>) -> bool {
+    /// leader, its disk works, and neither broker has recently had a late heartbeat or a stuck
+    /// metadata offset.
+    fn is_follower_ruled_out_as_cause(&self, stalled: &ConfirmedStall<'_>) -> bool {
         let follower = stalled.follower.id;
         let is_steady = |applied: &AppliedOffset| {
-            applied.has_kept_up_steadily(self.thresholds, stalled.stall.last_seen(), self.now)
+            applied.has_applied_metadata_steadily(
+                self.thresholds,
+                stalled.stall.last_seen(),
+                self.now,
+            )
         };
         let are_both_steady = [stalled.leader, follower]
             .into_iter()
@@ -346,33 +362,34 @@ impl<'a> StallPattern<'a> {
 
         are_both_steady
             && stalls_behind_one_leader
-            && (has_written_during_stall || self.has_passed_disk_test(stalled))
+            && (has_written_during_stall || self.has_proven_working_disk(stalled))
     }
 
-    /// Whether the stall is worth a report even without further evidence against either broker.
-    fn is_worth_reporting(&self, stalled: &ConfirmedStall<'_>) -> bool {
+    /// Whether the follower's stall is worth showing to the operator, even if nothing else points
+    /// to a sick follower or leader.
+    fn is_stall_worth_reporting(&self, stalled: &ConfirmedStall<'_>) -> bool {
         // A broker that catches up copies some partitions before others.
         let is_catching_up =
             !stalled.stall.began_in_sync && self.has_replicated_recently(stalled.follower.id);
 
-        // Only samples count here: a leader's past request to drop a follower says nothing about
-        // the present.
-        self.is_sampled_for_session(stalled.stall)
+        // Only queried log end offsets count here: a leader's past request to drop a follower says
+        // nothing about the present.
+        self.is_stalled_for_session_timeout(stalled.stall)
             && !is_catching_up
-            && !self.is_excused_by_large_change(stalled)
+            && !self.is_applying_large_metadata_change(stalled)
     }
 
     /// Whether the follower stalls although its leader serves other followers.
     pub(super) fn is_lagging(&self, stalled: &ConfirmedStall<'_>) -> bool {
         let leader_serves_others = match stalled.other_followers {
-            OtherFollowers::AllAdvance => true,
-            OtherFollowers::None => self.has_served_recently(stalled.leader),
-            OtherFollowers::AllStall | OtherFollowers::Unclear => false,
+            OtherFollowersProgress::AllAdvance => true,
+            OtherFollowersProgress::None => self.has_served_fetch_recently(stalled.leader),
+            OtherFollowersProgress::AllStall | OtherFollowersProgress::Unclear => false,
         };
-        leader_serves_others && self.is_worth_reporting(stalled)
+        leader_serves_others && self.is_stall_worth_reporting(stalled)
     }
 
-    /// The most serious illness that fits the broker, before the verdicts on others are considered.
+    /// The most serious illness that fits the broker, without regard to other brokers' diagnoses.
     fn illness(&self, id: NodeId) -> Option<Illness> {
         let is_applying_large_change = self
             .monitor
@@ -397,7 +414,7 @@ impl<'a> StallPattern<'a> {
         }
     }
 
-    /// The verdicts on the active brokers that seem sick, in the order of their ids.
+    /// The diagnoses of the active brokers that seem sick, in the order of their ids.
     pub(super) fn diagnoses(&self) -> Vec<Diagnosis> {
         let mut illnesses: BTreeMap<_, _> = self
             .active_brokers()
@@ -429,14 +446,15 @@ impl<'a> StallPattern<'a> {
         }
 
         for stalled in &self.confirmed {
-            if !is_explained(stalled) && self.is_worth_reporting(stalled) {
+            if !is_explained(stalled) && self.is_stall_worth_reporting(stalled) {
                 illnesses
                     .entry(stalled.follower.id)
                     .or_insert(Illness::Unknown);
             }
         }
 
-        // The verdict "outdated" claims that the broker still replicates, which a stall refutes.
+        // The diagnosis "outdated" means that the broker applies no metadata but still replicates.
+        // A stall as a follower contradicts that.
         for (id, illness) in &mut illnesses {
             if *illness == Illness::Outdated && self.leaders_stalled_behind.contains_key(id) {
                 *illness = Illness::Unknown;
@@ -448,13 +466,14 @@ impl<'a> StallPattern<'a> {
             .map(|(broker, illness)| Diagnosis {
                 broker,
                 illness,
-                peers: self.stall_peers(broker, illness),
+                peers: self.brokers_involved_in_stalls(broker, illness),
             })
             .collect()
     }
 
-    /// The brokers at the other end of the stalls that have led to the verdict on `broker`.
-    fn stall_peers(&self, broker: NodeId, illness: Illness) -> Vec<NodeId> {
+    /// The leaders behind which `broker` stalls, or, if it is unreachable, the followers that stall
+    /// behind it.
+    fn brokers_involved_in_stalls(&self, broker: NodeId, illness: Illness) -> Vec<NodeId> {
         match illness {
             Illness::Unreachable => sorted_unique(
                 self.stalls_behind_leader(broker)

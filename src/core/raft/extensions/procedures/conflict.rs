@@ -31,7 +31,7 @@ impl Raft {
     /// A controller of this cluster has named the leader of an epoch. A second leader for the
     /// current epoch can halt this node, or stop its process.
     pub(in crate::raft) fn on_leader_claim(&mut self, claim: LeaderClaim, step: &mut Step) {
-        let (extensions, state, _) = self.lend();
+        let (extensions, state, _) = self.lend_extensions();
         let has_live_leader = extensions.recovery.has_live_leader(state, step.now.instant);
 
         let conflicts = &mut extensions.conflicts;
@@ -46,7 +46,7 @@ impl Raft {
         response: &FetchResponse,
         step: &mut Step,
     ) {
-        let (extensions, state, _) = self.lend();
+        let (extensions, state, _) = self.lend_extensions();
         let facts = RejectedLeader {
             has_announced_itself: extensions.announced_epoch == Some(state.epoch),
             has_seen_local_id: extensions.fetching_replica(state.config) == state.config.node,
@@ -74,7 +74,7 @@ impl Raft {
         }
 
         let conflicts = &self.extensions.conflicts;
-        conflicts.pace_queries(&mut self.calls, call.peer, step.now.instant);
+        conflicts.delay_next_query(&mut self.calls, call.peer, step.now.instant);
     }
 
     fn on_status_of_voter(&mut self, status: &LocalStatus, step: &mut Step) {
@@ -85,16 +85,16 @@ impl Raft {
             leader.forget_loss_proven_by(status.key.id);
         }
 
-        let (extensions, state, _) = self.lend();
+        let (extensions, state, _) = self.lend_extensions();
         let conflicts = &mut extensions.conflicts;
         if let Some(leader_brokers) = status.members.as_deref() {
-            conflicts.decide_scope(state, Some(leader_brokers), step);
+            conflicts.decide_halt_scope(state, Some(leader_brokers), step);
         }
         conflicts.track_halted_voter(state, status, step);
         let action = conflicts.adopt_conflict(state, status);
         self.apply_conflict_action(action, step);
 
-        let (extensions, state, _) = self.lend();
+        let (extensions, state, _) = self.lend_extensions();
         extensions.conflicts.compare_history(state, status, step);
     }
 

@@ -28,7 +28,7 @@ impl Raft {
     /// A leader that avoids leading resigns in favour of `successor`, which has the whole log.
     pub(in crate::raft) fn hand_over(&mut self, successor: ReplicaKey, step: &mut Step) {
         let avoidance = &mut self.extensions.avoidance;
-        avoidance.on_handover(&self.config, step.now.instant);
+        avoidance.on_resigned_for_successor(&self.config, step.now.instant);
 
         let preferred = vec![successor];
         let why = "it avoids leading, and another voter has caught up";
@@ -42,7 +42,7 @@ impl Raft {
             has_leader_connected: self.extensions.announced_epoch == Some(self.epoch),
         };
 
-        let (extensions, state, calls) = self.lend();
+        let (extensions, state, calls) = self.lend_extensions();
         let preference = &mut extensions.preference;
         let action = preference.on_fetch_response(state, conditions, response, calls, step);
         self.apply_takeover_action(action, step);
@@ -53,16 +53,18 @@ impl Raft {
         call: Call,
         response: &VoteResponse,
     ) {
-        let (extensions, state, _) = self.lend();
+        let (extensions, state, _) = self.lend_extensions();
         extensions
             .preference
-            .on_poll_response(state, call, response);
+            .on_takeover_poll_response(state, call, response);
     }
 
     /// Ends a takeover whose stage has timed out, or whose leader is gone.
     pub(super) fn advance_takeover(&mut self, step: &mut Step) {
-        let (extensions, state, _) = self.lend();
-        let action = extensions.preference.advance(state, step.now.instant);
+        let (extensions, state, _) = self.lend_extensions();
+        let action = extensions
+            .preference
+            .advance_takeover(state, step.now.instant);
         self.apply_takeover_action(action, step);
     }
 

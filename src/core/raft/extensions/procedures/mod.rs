@@ -17,7 +17,7 @@ impl Raft {
     pub(in crate::raft) fn start_extensions(&mut self, step: &mut Step) {
         let now = step.now.instant;
 
-        let (extensions, state, _) = self.lend();
+        let (extensions, state, _) = self.lend_extensions();
         extensions
             .conflicts
             .log_conflict("this node has stored the proof");
@@ -25,7 +25,7 @@ impl Raft {
 
         self.advance_recovery(step);
 
-        let (extensions, state, _) = self.lend();
+        let (extensions, state, _) = self.lend_extensions();
         extensions.discovery.start(state, now);
     }
 
@@ -40,15 +40,15 @@ impl Raft {
             self.advance_takeover(step);
         }
 
-        let (extensions, state, calls) = self.lend();
+        let (extensions, state, calls) = self.lend_extensions();
         let has_discovery_ended = extensions.discovery.advance(state, calls, step);
         if has_discovery_ended {
             self.start_election_if_only_voter(step);
         }
 
-        // The scope of a halt also has a timeout.
-        let (extensions, state, _) = self.lend();
-        extensions.conflicts.decide_scope(state, None, step);
+        // A voter with a conflicting log decides after a timeout that the whole quorum must halt.
+        let (extensions, state, _) = self.lend_extensions();
+        extensions.conflicts.decide_halt_scope(state, None, step);
     }
 
     /// Sends the status queries of a halted node, or the probes of a recovering one.
@@ -56,7 +56,7 @@ impl Raft {
         // Probes carry the current epoch, so it must be durable. A halted node's queries do not.
         let may_probe = self.extensions.recovery.is_active() && self.is_state_durable();
 
-        let (extensions, state, calls) = self.lend();
+        let (extensions, state, calls) = self.lend_extensions();
         if extensions.conflicts.is_halted() {
             extensions.conflicts.send_queries(state, calls, step);
         } else if let Some(restore_check) = &mut extensions.restore_check {

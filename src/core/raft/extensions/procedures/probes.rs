@@ -20,7 +20,7 @@ impl Raft {
         outcome: &Result<PeerResponse, CallFault>,
         step: &mut Step,
     ) {
-        let (extensions, state, calls) = self.lend();
+        let (extensions, state, calls) = self.lend_extensions();
         let (PeerName::Node(voter), Some(check)) = (peer, &mut extensions.restore_check) else {
             return;
         };
@@ -50,7 +50,7 @@ impl Raft {
                 self.on_status_response(round, call, response, step);
             }
             (Probe::OtherQuorum, server, Response::Vote(response)) => {
-                let (extensions, state, _) = self.lend();
+                let (extensions, state, _) = self.lend_extensions();
                 let loss = extensions.recovery.loss();
                 let discovery = &mut extensions.discovery;
                 discovery.on_query_response(state, loss, server, &response, step);
@@ -58,11 +58,11 @@ impl Raft {
             (Probe::EmptyLog, PeerName::Node(voter), Response::Vote(response)) => {
                 self.accept_response(call, response.error, &response.hint, step);
                 let recovery = &mut self.extensions.recovery;
-                recovery.on_empty_log_response(voter, &response);
+                recovery.on_new_cluster_probe_response(voter, &response);
             }
             (Probe::LeaderLogEnd, _, Response::Fetch(response)) => {
                 if self.accept_leader_response(call, response.error, &response.hint, step) {
-                    let (extensions, state, _) = self.lend();
+                    let (extensions, state, _) = self.lend_extensions();
                     extensions.recovery.on_log_end_response(state, &response);
                 }
             }
@@ -92,7 +92,7 @@ impl Raft {
         }
 
         let now = step.now.instant;
-        let (extensions, state, _) = self.lend();
+        let (extensions, state, _) = self.lend_extensions();
         let conflict = extensions.conflicts.conflict();
         let recovery = &mut extensions.recovery;
         recovery.on_status_response(state, conflict, round, call.peer, response, now);
@@ -106,14 +106,14 @@ impl Raft {
         step: &mut Step,
     ) {
         let now = step.now.instant;
-        let (extensions, state, calls) = self.lend();
+        let (extensions, state, calls) = self.lend_extensions();
         let recovery = &mut extensions.recovery;
 
         match (probe, peer) {
             (Probe::Status(round), _) => recovery.on_status_query_failed(calls, round, peer, fault),
             (Probe::OtherQuorum, _) => extensions.discovery.on_query_ended(peer),
             (Probe::EmptyLog, PeerName::Node(voter)) => {
-                recovery.on_empty_log_probe_failed(state, calls, voter, fault, now);
+                recovery.on_new_cluster_probe_failed(state, calls, voter, fault, now);
             }
             (Probe::AcknowledgedEnd, _) if fault == CallFault::Unsupported => {
                 self.verify_log_end(None, step);

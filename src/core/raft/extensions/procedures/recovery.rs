@@ -1,4 +1,5 @@
-//! Applies the rule of `extensions/recovery/` to the evidence, and changes epoch and role with it.
+//! Advances the recovery of a voter that has lost data (`extensions/recovery/`), and changes its
+//! epoch and role as the recovery demands.
 
 use crate::raft::extensions::recovery::evidence::{RecoveryBlocker, RecoveryEvidence};
 use crate::raft::leader::state::Leader;
@@ -15,7 +16,7 @@ impl Raft {
         self.extensions.recovery.loss()
     }
 
-    /// The evidence on which the votes of this recovering node rest.
+    /// What the other controllers' logs allow this recovering node to vote for.
     pub const fn recovery_evidence(&self) -> Option<&RecoveryEvidence> {
         self.extensions.recovery.evidence()
     }
@@ -38,7 +39,8 @@ impl Raft {
         self.extensions.recovery.reported_voters(self.state())
     }
 
-    /// Advances the recovery of this node as far as its evidence allows.
+    /// Advances this node's recovery from a data loss, as far as the other controllers' responses
+    /// allow.
     pub(super) fn advance_recovery(&mut self, step: &mut Step) {
         if self.extensions.is_halted() {
             return;
@@ -80,9 +82,9 @@ impl Raft {
 
     fn recover_from(&mut self, loss: Loss, step: &mut Step) {
         let now = step.now.instant;
-        let (extensions, state, _) = self.lend();
+        let (extensions, state, _) = self.lend_extensions();
         let recovery = &mut extensions.recovery;
-        recovery.log_start(loss, now);
+        recovery.log_recovery_start(loss, now);
 
         if recovery.is_complete(state) {
             recovery.complete(state);
@@ -90,46 +92,49 @@ impl Raft {
             return self.on_eligibility_or_voters_changed(step);
         }
 
-        // With a leader, this node needs no evidence: it fetches until a new record is committed.
+        // With a leader, this node need not ask the other controllers: it fetches until a new
+        // record is committed.
         if recovery.has_live_leader(state, now) || state.is_stopping {
-            recovery.discard_rounds();
+            recovery.discard_status_responses();
         } else {
-            self.collect_evidence(step);
+            self.collect_recovery_evidence(step);
         }
 
-        // Evidence can have moved the vote floor, and a fetch can have moved the log.
+        // The responses can have changed which log is long enough, and a fetch can have extended
+        // the local log.
         if self.extensions.recovery.recheck_vote_floor(&self.log) {
             self.on_eligibility_or_voters_changed(step);
         }
 
-        let (extensions, state, _) = self.lend();
+        let (extensions, state, _) = self.lend_extensions();
         extensions.recovery.log_progress(state, loss, now);
     }
 
-    /// Runs the rounds of status queries, and adopts the evidence of two equal ones.
-    fn collect_evidence(&mut self, step: &mut Step) {
+    /// Asks all controllers for their logs, again and again. Once they respond the same twice in a
+    /// row, decides which log this node may vote for.
+    fn collect_recovery_evidence(&mut self, step: &mut Step) {
         let now = step.now.instant;
-        let (extensions, state, _) = self.lend();
-        let Some(round) = extensions.recovery.advance_rounds(state, now) else {
+        let (extensions, state, _) = self.lend_extensions();
+        let Some(round) = extensions.recovery.advance_status_queries(state, now) else {
             return;
         };
 
         let local_status = self.local_status(self.config.peer_listener(), step.now);
         let conflict = self.conflict();
         let recovery = &mut self.extensions.recovery;
-        let blocker = match recovery.evaluate_round(round, local_status, conflict, now) {
+        let blocker = match recovery.derive_evidence(round, local_status, conflict, now) {
             None => return,
             Some(Err(blocker)) => Some(blocker),
             Some(Ok(evidence)) => {
                 let blocker = evidence.non_voter.map(RecoveryBlocker::NonVoter);
-                self.adopt_evidence(evidence, step);
+                self.adopt_recovery_evidence(evidence, step);
                 blocker
             }
         };
-        self.extensions.recovery.set_blocker(blocker);
+        self.extensions.recovery.set_recovery_blocker(blocker);
     }
 
-    fn adopt_evidence(&mut self, evidence: RecoveryEvidence, step: &mut Step) {
+    fn adopt_recovery_evidence(&mut self, evidence: RecoveryEvidence, step: &mut Step) {
         // Without proof, a known vote counts as lost too. Then a restart cannot forget the doubt,
         // and the next leader has an epoch that no lost history has used.
         if evidence.is_unproven && matches!(self.loss(), Some(Loss::Records(..))) {
@@ -145,7 +150,7 @@ impl Raft {
             }
         }
 
-        self.extensions.recovery.adopt_evidence(evidence);
+        self.extensions.recovery.adopt_recovery_evidence(evidence);
     }
 
     /// Enters `epoch`, in which this node cannot have voted before its loss.

@@ -37,7 +37,8 @@ impl Raft {
         }
     }
 
-    /// A node answers a status query of its cluster in any role and epoch, and changes nothing.
+    /// Answers kraftd's status query, which arrives as a Vote request. A node answers it in any
+    /// role and epoch, and changes no state.
     pub(in crate::raft) fn answer_status_query(
         &self,
         listener: &str,
@@ -55,8 +56,8 @@ impl Raft {
         }
     }
 
-    /// While this node knows of a conflict, or checks a restore, its responses in elections carry
-    /// its status. The other voters learn of the conflict or the restore from them.
+    /// Adds this node's status to its responses in elections, while it knows of conflicting
+    /// metadata logs or verifies a restored directory. The other voters learn of both in this way.
     pub(in crate::raft) fn attach_status_if_needed(
         &self,
         response: &mut Response,

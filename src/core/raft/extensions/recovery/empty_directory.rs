@@ -67,7 +67,8 @@ impl NewClusterCheck {
                 self.empty_voters.insert(voter);
             }
             ErrorCode::None => self.has_found_records = true,
-            // The next probe has the voter's epoch.
+            // This node's epoch was outdated, so the response shows nothing. The next probe carries
+            // the epoch that this node has just adopted from it.
             ErrorCode::FencedLeaderEpoch => {}
             _ => self.on_unreachable(voter),
         }

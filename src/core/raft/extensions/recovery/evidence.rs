@@ -190,7 +190,7 @@ impl QueryRound {
 
     /// Decides what the recovering voter `local_key` may do, if two rounds in a row had this
     /// result.
-    pub(in crate::raft) fn evaluate(
+    pub(in crate::raft) fn derive_evidence(
         &self,
         local_key: ReplicaKey,
         options: RecoveryOptions,

@@ -58,7 +58,8 @@ use crate::types::{Epoch, Instant, Now, Offset, OffsetAndEpoch};
 /// The time between two log lines about the progress of a recovery.
 const PROGRESS_LOG_INTERVAL_MS: u64 = 5_000;
 
-/// What this voter has lost, and the evidence that this process has collected since its start.
+/// What this voter has lost, and what the other controllers have told this process about their
+/// logs.
 #[derive(Debug, Default)]
 pub(super) struct LossRecovery {
     /// What this voter has lost. It is stored with the vote until the recovery ends.
@@ -66,11 +67,13 @@ pub(super) struct LossRecovery {
     options: RecoveryOptions,
     /// The voters that this node knew before a repair shortened its log; empty after the recovery.
     former_voters: Vec<VoterNode>,
-    /// The newest valid evidence. It is never stored, so a restarted process collects it anew.
+    /// The latest conclusion from the other controllers' logs that lets this node vote. It is kept
+    /// in memory only, so a restarted process asks them again.
     evidence: Option<RecoveryEvidence>,
-    /// Why the newest rounds of status queries do not lead to an election.
+    /// Why the other controllers' latest responses do not lead to an election.
     blocker: Option<RecoveryBlocker>,
-    /// Whether the local log reached the vote floor when that was last checked.
+    /// Whether the local log was long enough for this node's own candidacy when that was last
+    /// checked.
     has_reached_floor: bool,
     rounds: QueryRounds,
     clocks: ClockReports,
@@ -93,7 +96,7 @@ pub(super) struct LossRecovery {
 
 /// What the leader's memory of this node's acknowledgements has revealed.
 pub(super) enum LogVerification {
-    /// The loss stays as it is.
+    /// The leader's record of this node changes nothing.
     Unchanged,
     /// This node has this loss, or with `None`, no loss after all.
     Changed(Option<Loss>),
@@ -169,8 +172,9 @@ impl LossRecovery {
             _ => self.reaches_vote_floor(request.log_position()),
         };
 
-        // After the operator's choice between two histories, the candidate must have the chosen
-        // one. A round contains only the responses of nodes that have carried the choice out.
+        // After the operator's choice between two conflicting logs, the candidate must have the
+        // chosen one. Only nodes that have carried the choice out count in the responses to status
+        // queries.
         let candidate = request.candidate.id;
         let has_chosen_history = conflict.is_none_or(|conflict| {
             conflict.is_chosen(candidate, request.last_epoch)
@@ -233,8 +237,8 @@ impl LossRecovery {
         now.since(self.leader_seen_at.unwrap_or(self.started_at))
     }
 
-    /// Records another loss, or with `None` the end of the recovery. The evidence for an earlier
-    /// loss does not apply to it.
+    /// Records another loss, or with `None` the end of the recovery. What the other controllers
+    /// have reported for an earlier loss is discarded.
     pub(super) fn set_loss(&mut self, loss: Option<Loss>, log: &Log) {
         self.loss = loss;
         self.evidence = None;
@@ -292,13 +296,15 @@ impl LossRecovery {
         self.unverified_log_end = None;
     }
 
-    /// Discards the rounds of status queries, so that later evidence needs two new ones.
-    pub(super) fn discard_rounds(&mut self) {
+    /// Discards the other controllers' responses, so that all of them must be asked twice again
+    /// before this node may vote.
+    pub(super) fn discard_status_responses(&mut self) {
         self.rounds.discard();
     }
 
-    /// Starts a round of status queries if one is due. Returns a round that has just ended.
-    pub(super) fn advance_rounds(
+    /// Starts to ask all controllers for their logs, if that is due. Returns their responses once
+    /// all have responded or timed out.
+    pub(super) fn advance_status_queries(
         &mut self,
         state: ProtocolState<'_>,
         now: Instant,
@@ -310,9 +316,9 @@ impl LossRecovery {
         self.rounds.take_finished(now)
     }
 
-    /// Adds this node's status to a finished round. Returns the evidence, or what prevents it, if
-    /// the round confirms the one before it.
-    pub(super) fn evaluate_round(
+    /// Adds this node's own status to the responses of all controllers. If they equal the previous
+    /// responses, returns which log this node may vote for, or what prevents a vote.
+    pub(super) fn derive_evidence(
         &mut self,
         round: QueryRound,
         local_status: LocalStatus,
@@ -324,7 +330,7 @@ impl LossRecovery {
         options.accept_lost_log |= conflict.is_some();
 
         self.rounds
-            .evaluate(round, local_status, options, conflict, now)
+            .derive_evidence(round, local_status, options, conflict, now)
     }
 
     /// The epoch that a voter enters after the loss of its vote: above all epochs in which it can
@@ -355,20 +361,22 @@ impl LossRecovery {
         epoch.has_next().then_some(epoch)
     }
 
-    /// Makes the longest log of the evidence this node's vote floor.
-    pub(super) fn adopt_evidence(&mut self, evidence: RecoveryEvidence) {
+    /// Lets this node vote, from now on, for any log that reaches the longest log of all
+    /// controllers.
+    pub(super) fn adopt_recovery_evidence(&mut self, evidence: RecoveryEvidence) {
         if self.evidence() != Some(&evidence) {
             evidence.log();
         }
         self.evidence = Some(evidence);
     }
 
-    /// Sets the reason that the log gives for a recovery that waits.
-    pub(super) fn set_blocker(&mut self, blocker: Option<RecoveryBlocker>) {
+    /// Sets the reason that log messages give for a recovery that has to wait.
+    pub(super) fn set_recovery_blocker(&mut self, blocker: Option<RecoveryBlocker>) {
         self.blocker = blocker;
     }
 
-    /// Records whether the local log reaches the vote floor. Returns whether that has changed.
+    /// Checks again whether the local log is long enough for this node's own candidacy. Returns
+    /// whether the result has changed.
     pub(super) fn recheck_vote_floor(&mut self, log: &Log) -> bool {
         let had_reached_floor = self.has_reached_floor;
         self.has_reached_floor = self.reaches_vote_floor(log.position());
@@ -389,7 +397,7 @@ impl LossRecovery {
     }
 
     /// Warns once that the recovery from `loss` has begun.
-    pub(super) fn log_start(&mut self, loss: Loss, now: Instant) {
+    pub(super) fn log_recovery_start(&mut self, loss: Loss, now: Instant) {
         if self.logged_at.is_none() {
             self.logged_at = Some(now);
             tracing::warn!("This node recovers before it votes again: {loss}");

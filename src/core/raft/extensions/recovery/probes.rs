@@ -3,7 +3,7 @@
 //! All probes are ordinary requests that the Java controller answers too. None of them acknowledges
 //! a record or spends a vote.
 
-use super::rounds::ROUND_INTERVAL_MS;
+use super::rounds::QUERY_ROUND_INTERVAL_MS;
 use super::{LogVerification, LossRecovery};
 use crate::raft::calls::{CallKind, Calls, Probe};
 use crate::raft::loss::Loss;
@@ -43,7 +43,7 @@ impl LossRecovery {
             return;
         }
         if self.next_probes_at <= now {
-            self.next_probes_at = now.plus_ms(ROUND_INTERVAL_MS);
+            self.next_probes_at = now.plus_ms(QUERY_ROUND_INTERVAL_MS);
             self.sent_probes.clear();
         }
 
@@ -94,7 +94,7 @@ impl LossRecovery {
     }
 
     /// `voter` has responded to the pre-vote with an empty log.
-    pub(in crate::raft::extensions) fn on_empty_log_response(
+    pub(in crate::raft::extensions) fn on_new_cluster_probe_response(
         &mut self,
         voter: NodeId,
         response: &VoteResponse,
@@ -103,7 +103,7 @@ impl LossRecovery {
     }
 
     /// The pre-vote with an empty log has got no response from `voter`.
-    pub(in crate::raft::extensions) fn on_empty_log_probe_failed(
+    pub(in crate::raft::extensions) fn on_new_cluster_probe_failed(
         &mut self,
         state: ProtocolState<'_>,
         calls: &mut Calls,

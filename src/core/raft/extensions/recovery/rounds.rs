@@ -24,7 +24,7 @@ use crate::types::conflict::HistoryConflict;
 use crate::types::{Epoch, ErrorCode, Instant, NodeId, ReplicaKey, Timestamp};
 
 /// The time between the end of a round and the next one, and between two equal probes.
-pub(super) const ROUND_INTERVAL_MS: u64 = 200;
+pub(super) const QUERY_ROUND_INTERVAL_MS: u64 = 200;
 
 /// An operator's option gives up the silent controllers only after they have been silent this long.
 const GIVE_UP_AFTER_MS: u64 = 5_000;
@@ -36,14 +36,14 @@ const CANDIDATE_LOG_ELECTION_TIMEOUTS: u64 = 10;
 /// Limits the memory for the logs of candidates, whose ids any peer can invent.
 const CANDIDATE_LOGS_MAX: usize = 1_000;
 
-/// The current and the previous round of status queries.
+/// The status queries of a recovering voter. In each *round*, it asks every controller once.
 #[derive(Debug, Default)]
 pub(super) struct QueryRounds {
     /// The number of the newest round. A response counts only for the round that has asked for it.
     number: u64,
-    open: Option<OpenRound>,
+    open: Option<OpenQueryRound>,
     last_finished: Option<QueryRound>,
-    /// The earliest start of the next round.
+    /// The earliest start of the next round of status queries.
     next_at: Instant,
     /// Since when the same controllers have been silent in every round.
     silent_since: Instant,
@@ -51,9 +51,9 @@ pub(super) struct QueryRounds {
     candidate_logs: BTreeMap<NodeId, CandidateLog>,
 }
 
-/// A round that still waits for responses.
+/// A round of status queries that still waits for the responses of some controllers.
 #[derive(Debug)]
-struct OpenRound {
+struct OpenQueryRound {
     /// The responses so far.
     results: QueryRound,
     /// The controllers that have not responded yet.
@@ -80,7 +80,7 @@ struct CandidateLog {
 }
 
 impl QueryRounds {
-    /// Discards the open and the last round, so that later evidence needs two new rounds.
+    /// Discards the open and the last round of status queries, so that two new ones must agree.
     pub(super) fn discard(&mut self) {
         self.open = None;
         self.last_finished = None;
@@ -110,7 +110,8 @@ impl QueryRounds {
         self.open.is_none() && self.next_at <= now
     }
 
-    /// Begins a round. Its queries offer the longest log that this node has heard of.
+    /// Begins a round of status queries. As pre-votes, they name the longest log that this node has
+    /// heard of.
     pub(super) fn begin(&mut self, state: ProtocolState<'_>, now: Instant) {
         let age_ms_max = CANDIDATE_LOG_ELECTION_TIMEOUTS * state.config.election_timeout_ms;
         self.candidate_logs
@@ -126,7 +127,7 @@ impl QueryRounds {
             .fold(state.log.position(), LogPosition::max);
 
         self.number += 1;
-        self.open = Some(OpenRound {
+        self.open = Some(OpenQueryRound {
             results: QueryRound::default(),
             pending: self.targets(state),
             offered_log,
@@ -258,7 +259,7 @@ impl QueryRounds {
         &mut self,
         number: u64,
         peer: PeerName,
-    ) -> Option<(&mut OpenRound, QueryTarget)> {
+    ) -> Option<(&mut OpenQueryRound, QueryTarget)> {
         if number != self.number {
             return None;
         }
@@ -272,7 +273,8 @@ impl QueryRounds {
 
     /// Ends the open round if all controllers have responded, or if it has timed out.
     pub(super) fn take_finished(&mut self, now: Instant) -> Option<QueryRound> {
-        let is_finished = |open: &mut OpenRound| open.pending.is_empty() || open.deadline <= now;
+        let is_finished =
+            |open: &mut OpenQueryRound| open.pending.is_empty() || open.deadline <= now;
         let mut open = self.open.take_if(is_finished)?;
 
         for QueryTarget { peer, .. } in &open.pending {
@@ -281,9 +283,9 @@ impl QueryRounds {
         Some(open.results)
     }
 
-    /// Adds this node's status to a finished round, and compares the round with the one before it.
-    /// Returns the evidence, or what prevents it, only if both are equal.
-    pub(super) fn evaluate(
+    /// Adds this node's own status to a finished round of status queries. If the round equals the
+    /// previous one, returns which log this node may vote for, or what prevents a vote.
+    pub(super) fn derive_evidence(
         &mut self,
         mut round: QueryRound,
         local_status: LocalStatus,
@@ -308,7 +310,7 @@ impl QueryRounds {
         if !has_same_silent {
             self.silent_since = now;
         }
-        self.next_at = now.plus_ms(ROUND_INTERVAL_MS);
+        self.next_at = now.plus_ms(QUERY_ROUND_INTERVAL_MS);
 
         let is_confirmed = has_no_other_controller || previous.as_ref() == Some(&round);
         let round = self.last_finished.insert(round);
@@ -318,7 +320,7 @@ impl QueryRounds {
 
         let result = round
             .check_chosen_history(conflict)
-            .and_then(|()| round.evaluate(local_key, options));
+            .and_then(|()| round.derive_evidence(local_key, options));
 
         // A controller that is only restarting must not be given up.
         let gives_up_controllers = result
