@@ -234,9 +234,10 @@ impl BrokerList<'_> {
         self.0.is_some()
     }
 
-    /// Whether the whole value is `*`, which stands for all brokers.
+    /// Whether the list has the entry `*`, which stands for all brokers.
     pub fn is_wildcard(self) -> bool {
-        self.0 == Some("*")
+        let Self(value) = self;
+        value.is_some_and(|list| list.split(',').any(|entry| entry.trim() == "*"))
     }
 
     /// The broker ids in the list. Entries that are not numbers, such as `*`, are skipped.

@@ -29,6 +29,7 @@ impl World {
                 "beat" => drop(self.beats(&[1, 2])),
                 "failover" => self.reset_soft(),
                 "as-java" => self.config(BROKER, "", TRUSTED_DISKS, "*"),
+                "trust-all-in-list" => self.config(BROKER, "", TRUSTED_DISKS, "2, *"),
                 ms => self.now_ms += ms.parse::<u64>().unwrap(),
             }
         }
@@ -59,6 +60,7 @@ fn new_disk_takes_the_leaders_of_a_silent_broker() {
         "claim beat 9001",
         "failover claim 3000",
         "claim beat as-java",
+        "claim beat trust-all-in-list",
     ] {
         let mut world = running();
         world.play_claims(steps);
