@@ -61,7 +61,9 @@ impl Raft {
                 recovery.on_new_cluster_probe_response(voter, &response);
             }
             (Probe::LeaderLogEnd, _, Response::Fetch(response)) => {
-                if self.accept_leader_response(call, response.error, &response.hint, step) {
+                let is_from_leader =
+                    self.accept_leader_response(call, response.error, &response.hint, step);
+                if is_from_leader {
                     let (extensions, state, _) = self.lend_extensions();
                     extensions.recovery.on_log_end_response(state, &response);
                 }

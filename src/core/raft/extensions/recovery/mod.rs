@@ -277,7 +277,8 @@ impl LossRecovery {
         match self.loss {
             None => {}
             Some(Loss::Empty) => {
-                if state.voters.ids().contains(&request.candidate.id) {
+                let is_from_voter = state.voters.ids().contains(&request.candidate.id);
+                if is_from_voter {
                     self.new_cluster_check.on_vote_request(request);
                 }
             }
