@@ -90,6 +90,10 @@ impl World {
             self.until_in_sync();
         }
         self.until_counted(shutdowns_guarded::EXCUSED);
+
+        // The other process has stopped, but its finding stays for half a minute. An operator who
+        // follows after this script must not meet it, because nothing is left to do.
+        self.wait(35_000);
     }
 
     /// The leader's clock steps back, so its snapshot seems older than the log of a follower.
