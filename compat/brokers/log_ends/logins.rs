@@ -137,7 +137,10 @@ impl Listeners {
                     .describe_quorum()
                     .await
             });
-            let view = format!("{:?}", view.expect("a response").own.expect("a view"));
+            let view = format!(
+                "{:?}",
+                view.expect("a response").local_status.expect("a view")
+            );
             assert!(!view.contains(PASSWORD), "{view}");
             kind.map_or_else(|| !view.contains("Query"), |it| view.contains(it))
         });
