@@ -58,7 +58,7 @@ impl Raft {
     /// Whether this node leads, and commits follow each other closely.
     pub fn has_stream_of_writes(&self, now: Instant) -> bool {
         let leader = self.leadership();
-        leader.is_some_and(|leader| leader.write_stream.end(&self.extensions, now).is_some())
+        leader.is_some_and(|leader| leader.write_stream_end(&self.extensions, now).is_some())
     }
 
     /// All records below this offset are committed. `None` after a start, until this node learns of

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::LeaderContext;
-use super::state::Resignation;
+use super::state::{Leader, Resignation};
 use super::waiters::PendingFetch;
 use crate::raft::config::RaftConfig;
 use crate::raft::extensions::Extensions;
@@ -102,6 +102,22 @@ impl FetchRequest {
             return Err(RaftError::Partition(ErrorCode::BrokerNotAvailable));
         }
         Ok(())
+    }
+}
+
+impl Leader {
+    /// When the stream of writes ends without a further commit; `None` if there is no stream.
+    pub(in crate::raft) fn write_stream_end(
+        &self,
+        extensions: &Extensions,
+        now: Instant,
+    ) -> Option<Instant> {
+        // A leader hands over when a voter fetches from the end of a committed log. A voter that
+        // waits for the next records never sends such a fetch, so a wanted handover ends a stream.
+        if extensions.wants_handover(now) {
+            return None;
+        }
+        self.write_stream.end(now)
     }
 }
 
@@ -209,7 +225,7 @@ impl LeaderContext<'_> {
         // A replica with an old high watermark gets the new one at once (KIP-1166). Only a voter
         // waits during a stream of writes, because the next records will bring it.
         self.voters.find(request.replica)?;
-        let stream_end = self.state.write_stream.end(self.extensions, now)?;
+        let stream_end = self.state.write_stream_end(self.extensions, now)?;
         Some(deadline.min(stream_end))
     }
 
@@ -272,7 +288,7 @@ impl LeaderContext<'_> {
     pub(super) fn announce_commit(&mut self, step: &mut Step) {
         let now = step.now.instant;
         self.state.write_stream.on_commit(now);
-        let Some(stream_end) = self.state.write_stream.end(self.extensions, now) else {
+        let Some(stream_end) = self.state.write_stream_end(self.extensions, now) else {
             return self.complete_waiting_fetches(step);
         };
 

@@ -40,7 +40,7 @@ pub(in crate::raft) struct Leader {
     proven_loss: Option<ProvenLoss>,
     /// How long the last commit took that the other voters completed before the local disk.
     pub(super) commit_without_disk_ms: u64,
-    pub(in crate::raft) write_stream: WriteStream,
+    pub(super) write_stream: WriteStream,
     pub(super) directory_claims: StaticVoterClaims,
 }
 

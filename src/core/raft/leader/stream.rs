@@ -7,7 +7,6 @@
 //!
 //! This is safe because it only delays a voter's knowledge of a commit, by milliseconds.
 
-use crate::raft::extensions::Extensions;
 use crate::types::Instant;
 
 /// A stream of writes begins after this many commits with short intervals.
@@ -35,12 +34,8 @@ impl WriteStream {
     }
 
     /// When the stream ends without a further commit; `None` if there is no stream.
-    pub(in crate::raft) fn end(&self, extensions: &Extensions, now: Instant) -> Option<Instant> {
+    pub(super) fn end(&self, now: Instant) -> Option<Instant> {
         let is_running = self.commits >= COMMITS_MIN && now < self.ends_at;
-
-        // A leader hands over when a voter fetches from the end of a committed log. A voter that
-        // waits for the next records never sends such a fetch, so a wanted handover ends the
-        // stream.
-        (is_running && !extensions.wants_handover(now)).then_some(self.ends_at)
+        is_running.then_some(self.ends_at)
     }
 }
