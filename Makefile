@@ -11,7 +11,7 @@ REFERENCE := 4.4.0
 export KAFKA ?= $(REFERENCE)
 # `make test` compiles with clippy as the compiler, so that linting needs no pass of its own.
 LINTING := $(CURDIR)/target/clippy-rustc
-CRATES := kraftd kraftd-core kraftd-diagnosis kraftd-shell
+CRATES := kraftd kraftd-common kraftd-core kraftd-diagnosis kraftd-shell
 # Cargo with this level of optimisation for the project's own crates, and the debug assertions.
 at_level = env RUSTC_WORKSPACE_WRAPPER= cargo \
   $(foreach crate,$(CRATES),--config profile.dev.package.$(crate).opt-level=$(1))

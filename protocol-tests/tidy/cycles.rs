@@ -10,13 +10,14 @@ use super::code::{Source, regex, without_groups};
 use super::finding::Finding;
 
 /// The folders of the crates.
-const ROOTS: [&str; 10] = [
+const ROOTS: [&str; 11] = [
     "protocol-tests/tasks/",
     "protocol-tests/fuzz/",
     "protocol-tests/sim/",
     "protocol-tests/twins/",
     "protocol-tests/",
     "compat/",
+    "src/common/",
     "src/core/",
     "src/diagnosis/",
     "src/shell/",

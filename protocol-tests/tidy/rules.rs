@@ -25,6 +25,7 @@ net: auth config
 wire:
 server: auth config net wire
 
+common:
 diagnosis:
 
 version:
@@ -35,7 +36,7 @@ runtime: clients http metadata version
 cli: clients http metadata runtime version
 ";
 
-const PURE: [&str; 2] = ["src/core/", "src/diagnosis/"];
+const PURE: [&str; 3] = ["src/common/", "src/core/", "src/diagnosis/"];
 
 /// Code that pure modules must not contain, with the alternative.
 const IMPURE: &str = "
@@ -61,7 +62,7 @@ HashSet | use `IndexSet` or `BTreeSet`: the order must not depend on a hash
 const PURE_LINES: [(&str, &str); 2] = [
     // The caller brings the writer.
     (
-        "src/core/types/json.rs",
+        "src/diagnosis/json_stream.rs",
         "use std::io::self,std::io::Write;",
     ),
     // The codecs of libraries read slices through this trait.

@@ -6,7 +6,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 use clap::error::ErrorKind;
-use kraftd_core::types::{Failure, FailureKind, Principal};
+use kraftd_common::{Failure, FailureKind};
+use kraftd_core::types::Principal;
 use kraftd_diagnosis::Severity;
 use kraftd_diagnosis::access::{self, Intent, Operation, Question, Resource};
 

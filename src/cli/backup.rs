@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use kraftd_core::types::{Failure, NodeId, OffsetAndEpoch};
+use kraftd_common::Failure;
+use kraftd_core::types::{NodeId, OffsetAndEpoch};
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::backup::archive;
 use kraftd_shell::storage::backup::rebuild::Content;

@@ -4,8 +4,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::types::format::list;
-use kraftd_core::types::{Failure, FailureKind};
 use kraftd_diagnosis::Severity;
 use kraftd_diagnosis::checks::quorum::lacks_leader;
 use kraftd_diagnosis::checks::source::of_obstacle;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use kraftd_core::types::Failure;
+use kraftd_common::Failure;
 use kraftd_shell::storage::reader::Target;
 
 use super::addresses::FetchArgs;

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::path::Path;
 
+use kraftd_common::Failure;
 use kraftd_core::types::format::EXAMPLES_MAX;
-use kraftd_core::types::{Failure, OneLine, counted};
+use kraftd_core::types::{OneLine, counted};
 use kraftd_shell::storage::strays;
 use kraftd_shell::storage::verify::metadata::Metadata;
 use kraftd_shell::storage::verify::{self, CheckedCheckpoint, Finding, Report, Severity};

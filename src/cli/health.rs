@@ -5,7 +5,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use kraftd_core::types::{Failure, FailureKind, OneLine};
+use kraftd_common::{Failure, FailureKind};
+use kraftd_core::types::OneLine;
 use kraftd_shell::config::{self, HostPort, Scope};
 use kraftd_shell::net::Tls;
 use kraftd_shell::server::peer::{Port, Service};

@@ -6,8 +6,9 @@ use std::process::ExitCode;
 
 use clap::Args;
 use clap::builder::PossibleValuesParser;
+use kraftd_common::Failure;
 use kraftd_core::types::format::{clock, number};
-use kraftd_core::types::{Failure, Timestamp, quote};
+use kraftd_core::types::{Timestamp, quote};
 
 use kraftd_diagnosis::facts::source::files_end;
 

@@ -1,7 +1,7 @@
 //! The option `--ignore` of `status`, `observe` and `profile save`.
 
 use clap::Args;
-use kraftd_core::types::Failure;
+use kraftd_common::Failure;
 use kraftd_diagnosis::acceptance::{Acceptance, KEY};
 
 #[derive(Debug, Args)]

@@ -54,7 +54,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use kraftd_core::types::Failure;
+use kraftd_common::Failure;
 use kraftd_shell::config::jvm;
 use kraftd_shell::config::providers::kubernetes;
 use storage_tool::{ConfigArg, DependenciesArgs, FormatArgs, MappingArgs};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kraftd_core::types::Failure;
+use kraftd_common::Failure;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::runtime::Client;

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use kraftd_core::types::Failure;
-use kraftd_core::types::FailureKind;
+use kraftd_common::Failure;
+use kraftd_common::FailureKind;
 use kraftd_shell::server::brokers::BROKER_TIMEOUT;
 
 use super::addresses::FetchArgs;

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{ArgGroup, Args};
+use kraftd_common::Failure;
 use kraftd_core::image::FoundPartition;
-use kraftd_core::types::Failure;
 use kraftd_core::types::format::{bytes, count, number};
 use kraftd_diagnosis::facts::needs::Need;
 use kraftd_diagnosis::plan::{Goal, Move, Plan, Request, Space};

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::types::protection::{Force, Protection};
-use kraftd_core::types::{Failure, FailureKind};
 use kraftd_diagnosis::Severity;
 use kraftd_diagnosis::protections::Table;
 use kraftd_shell::config::Finding;

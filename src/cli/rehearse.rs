@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use kraftd_core::types::{Failure, FailureKind};
+use kraftd_common::{Failure, FailureKind};
 
 use super::addresses::SourceArgs;
 use super::check_config::{self, FINE};

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
-use kraftd_core::types::reason::Reason;
-use kraftd_core::types::{Failure, FailureKind};
+use kraftd_common::reason::Reason;
+use kraftd_common::{Failure, FailureKind};
 use kraftd_diagnosis::ClusterFacts;
 use kraftd_diagnosis::checks::quorum::doubt_voters;
 use kraftd_diagnosis::facts::voter::{Answer, Target};

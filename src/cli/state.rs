@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use kraftd_core::types::Failure;
+use kraftd_common::Failure;
 use kraftd_core::types::shell::word;
 
 use super::addresses::FetchArgs;

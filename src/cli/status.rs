@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use kraftd_core::types::{Failure, FailureKind};
+use kraftd_common::{Failure, FailureKind};
 use kraftd_diagnosis::{Scope, Severity, Subject, diagnose};
 
 use super::addresses::SourceArgs;

@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
+use kraftd_common::Failure;
 use kraftd_core::records::{Record, VersionedRecord};
-use kraftd_core::types::{Failure, Offset};
+use kraftd_core::types::Offset;
 use kraftd_shell::storage::backup::rebuild::{Quorum, Sink};
 use kraftd_shell::storage::verify::metadata::Metadata;
 use kraftd_shell::storage::verify::{Severity, verify};

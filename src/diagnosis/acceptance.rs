@@ -5,7 +5,8 @@ use std::str::FromStr;
 
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-use kraftd_core::types::{Failure, Timestamp, quote};
+use kraftd_common::Failure;
+use kraftd_core::types::{Timestamp, quote};
 use regex::Regex;
 
 use super::checks::table::{Check, Trait};

@@ -3,8 +3,8 @@
 
 use std::cmp::Reverse;
 
+use kraftd_common::reason::Reason;
 use kraftd_core::types::format::{count, examples, form, list};
-use kraftd_core::types::reason::Reason;
 
 use super::acceptance::Acceptance;
 use super::checks::node;

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use kraftd_core::types::Json;
 use kraftd_core::types::time::iso_time;
 use serde_json::{Value, json};
 
@@ -15,6 +14,7 @@ use super::finding::{Finding, Severity};
 use super::remedies::explain::Explanation;
 use super::remedies::{Bootstrap, Connection, Shared};
 use super::verdict::Verdict;
+use crate::json_stream::Json;
 
 /// `source` has the keys that describe the source, as far as the caller knows them.
 pub fn document<'a>(

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_common::reason::{CallStep, Reason};
 use kraftd_core::node::{Replica, Status};
-use kraftd_core::types::reason::{CallStep, Reason};
 use kraftd_core::types::{HostPort, NodeId, Uuid};
 use kraftd_diagnosis::checks::quorum;
 use kraftd_diagnosis::facts::node::{Heard, leadership};

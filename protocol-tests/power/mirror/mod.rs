@@ -8,8 +8,9 @@ use std::path::Path;
 use kraftd::observer::metadata::follower::{LogFollower, Read};
 use kraftd::observer::metadata::past::{self, At};
 use kraftd::runtime::observer::mirror::{Mirror, Original, Progress};
+use kraftd_common::Failure;
 use kraftd_core::node::RetentionRules;
-use kraftd_core::types::{Failure, Now, SplitMix};
+use kraftd_core::types::{Now, SplitMix};
 use kraftd_shell::storage::fs::Site;
 
 use self::source::{Node, SOURCE};

@@ -8,8 +8,8 @@ mod watch;
 use std::path::Path;
 use std::sync::Arc;
 
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::Image;
-use kraftd_core::types::{Failure, FailureKind};
 use kraftd_diagnosis::checks::quorum::{self, lacks_leader};
 use kraftd_diagnosis::checks::source::of_obstacle;
 use kraftd_diagnosis::facts::source::{Source, SourceKind};

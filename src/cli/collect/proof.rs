@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use kraftd_core::types::Failure;
+use kraftd_common::Failure;
 use kraftd_diagnosis::ClusterFacts;
 use kraftd_diagnosis::stop::Proof;
 

@@ -1,6 +1,6 @@
 //! The brokers as the source of a command that cannot get the metadata log.
 
-use kraftd_core::types::Failure;
+use kraftd_common::Failure;
 use kraftd_diagnosis::facts::voter::Answer;
 
 use crate::cli::network::Network;

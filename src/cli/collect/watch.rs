@@ -4,10 +4,11 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_common::Failure;
+use kraftd_common::reason::Reason;
 use kraftd_core::controller::safeguards::{SafeguardPolicy, SickBrokerAction};
 use kraftd_core::image::Image;
-use kraftd_core::types::reason::Reason;
-use kraftd_core::types::{BrokerEpoch, Diagnosis, Failure};
+use kraftd_core::types::{BrokerEpoch, Diagnosis};
 use kraftd_diagnosis::facts::broker::{BrokerFacts, Brokers, WATCH_MS};
 use kraftd_diagnosis::facts::meter::job::{Pace, Plan};
 use kraftd_diagnosis::facts::meter::{Meter, Wait};

@@ -17,8 +17,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
+use kraftd_common::Failure;
 use kraftd_core::records::batch::Batch;
-use kraftd_core::types::Failure;
 use kraftd_shell::storage::reader::{DamageKind, Item, MetadataFile, Source};
 
 use self::print::{Printer, Shown};

@@ -7,8 +7,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::Image;
-use kraftd_core::types::{ErrorCode, Failure, FailureKind, NodeId, PartitionId};
+use kraftd_core::types::{ErrorCode, NodeId, PartitionId};
 use kraftd_diagnosis::elect::{self, Admin, Case, Options, Refusals, Reorder, Report, Restored};
 use kraftd_diagnosis::{ClusterFacts, Counts, Defaults, PartitionName, Scope, Subject};
 use kraftd_shell::config::HostPort;

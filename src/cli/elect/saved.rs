@@ -3,8 +3,9 @@
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 
+use kraftd_common::Failure;
 use kraftd_core::types::ids::{base64url, parse_base64url};
-use kraftd_core::types::{Failure, quote};
+use kraftd_core::types::quote;
 use kraftd_diagnosis::PartitionName;
 use kraftd_diagnosis::elect::Reorder;
 use kraftd_shell::storage::fs::atomic;

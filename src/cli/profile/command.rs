@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{ArgGroup, Args, Subcommand};
-use kraftd_core::types::Failure;
+use kraftd_common::Failure;
 use kraftd_shell::config;
 
 use super::check::{BROKERS, CONTROLLERS, Role, Side};

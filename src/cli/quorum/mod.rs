@@ -7,9 +7,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use kraftd_core::types::Failure;
-use kraftd_core::types::FailureKind;
-use kraftd_core::types::reason::Reason;
+use kraftd_common::Failure;
+use kraftd_common::FailureKind;
+use kraftd_common::reason::Reason;
 use kraftd_diagnosis::Check;
 use kraftd_diagnosis::Finding;
 use kraftd_diagnosis::checks::quorum::contradictions;

@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
+use kraftd_common::Failure;
+use kraftd_core::types::NodeId;
 use kraftd_core::types::format::list;
-use kraftd_core::types::{Failure, NodeId};
 use kraftd_shell::config::moved::{AUTHORIZER, NodeFile, ROLES, SERVERS, VOTERS};
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::backup::files::Owner;

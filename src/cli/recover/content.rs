@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use kraftd_common::Failure;
 use kraftd_core::image::gap::Gap;
-use kraftd_core::types::{Failure, NodeId, OffsetAndEpoch, Timestamp};
+use kraftd_core::types::{NodeId, OffsetAndEpoch, Timestamp};
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::backup::rebuild::{Content, Quorum};
 use kraftd_shell::storage::formats::origin_file::Run;

@@ -4,8 +4,9 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use kraftd_common::Failure;
 use kraftd_core::types::format::{form, list};
-use kraftd_core::types::{Failure, Offset, PortState, ReplicaKey, majority};
+use kraftd_core::types::{Offset, PortState, ReplicaKey, majority};
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
 use kraftd_shell::storage::fs::lock;

@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
+use kraftd_common::Failure;
 use kraftd_core::types::format::{examples, form};
-use kraftd_core::types::{Failure, NodeId, OffsetAndEpoch, PortState, ReplicaKey};
+use kraftd_core::types::{NodeId, OffsetAndEpoch, PortState, ReplicaKey};
 use kraftd_shell::config::moved::NodeFile;
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::backup::rebuild::Quorum;

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use kraftd_core::types::Failure;
+use kraftd_common::Failure;
 
 use self::plan::{Request, check_target, prepare};
 use super::progress::phase;

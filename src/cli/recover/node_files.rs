@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::PathBuf;
 
+use kraftd_common::Failure;
 use kraftd_core::types::format::list;
-use kraftd_core::types::{Failure, NodeId, OneLine};
+use kraftd_core::types::{NodeId, OneLine};
 use kraftd_shell::config::Finding;
 use kraftd_shell::config::moved::{
     self, AUTHORIZER, Checked, Derived, Files, NodeFile, Override, Target,

@@ -3,8 +3,9 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use kraftd_common::Failure;
 use kraftd_core::image::gap::Gap;
-use kraftd_core::types::{Failure, OffsetAndEpoch};
+use kraftd_core::types::OffsetAndEpoch;
 use kraftd_shell::net::wall_clock;
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::backup::rebuild::Quorum;

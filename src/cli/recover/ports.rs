@@ -1,8 +1,9 @@
 //! Which nodes of a copy of the metadata still listen.
 
+use kraftd_common::Failure;
 use kraftd_core::image::{Endpoint, Image};
 use kraftd_core::raft::VoterNode;
-use kraftd_core::types::{Failure, NodeId, PortState};
+use kraftd_core::types::{NodeId, PortState};
 use kraftd_shell::config::HostPort;
 use kraftd_shell::server::brokers::port_states;
 

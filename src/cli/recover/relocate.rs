@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use kraftd_core::types::Failure;
+use kraftd_common::Failure;
 use kraftd_core::types::format::list;
 use kraftd_shell::config::moved::{Files, Override};
 

@@ -1,6 +1,6 @@
 //! The permissions that a client needs for its work.
 
-use kraftd_core::types::Failure;
+use kraftd_common::Failure;
 
 use super::{Operation, Resource};
 

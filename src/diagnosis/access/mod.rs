@@ -6,6 +6,7 @@ mod related;
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_common::Failure;
 use kraftd_core::controller::security::authorize::{
     ALLOW, AuthorizerRules, Host, Reason, WILDCARD, decide, is_for, is_to, operation_name,
     pattern_name, permission_name, resource_name,
@@ -14,7 +15,7 @@ pub use kraftd_core::controller::security::authorize::{Operation, Resource};
 use kraftd_core::image::{Acl, Acls};
 use kraftd_core::types::format::{clock, count, list};
 use kraftd_core::types::time::iso_time;
-use kraftd_core::types::{Failure, OneLine, Principal, Timestamp, Uuid, quote};
+use kraftd_core::types::{OneLine, Principal, Timestamp, Uuid, quote};
 use serde_json::{Value, json};
 
 pub use self::intent::Intent;

@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_common::layers::Place;
 use kraftd_core::controller::partitions::election::UNCLEAN;
 use kraftd_core::image::{ConfigResource, Image};
 use kraftd_core::types::format::{EXAMPLES_MAX, examples, form};
-use kraftd_core::types::layers::Place;
 use kraftd_core::types::{NodeId, quote};
 
 use super::table::Check;

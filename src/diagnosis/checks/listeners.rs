@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_common::reason::{CallStep, Reason};
 use kraftd_core::types::format::{EXAMPLES_MAX, examples, form};
-use kraftd_core::types::reason::{CallStep, Reason};
 
 use super::table::Check;
 use crate::acceptance::Acceptance;

@@ -1,6 +1,6 @@
 //! What keeps a diagnosis from the present metadata: old files, missing records, missing rights.
 
-use kraftd_core::types::{Failure, FailureKind};
+use kraftd_common::{Failure, FailureKind};
 
 use super::strays;
 use super::table::Check;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_common::stray::Stray;
 use kraftd_core::image::Image;
 use kraftd_core::types::format::{count, examples};
-use kraftd_core::types::stray::Stray;
 
 use super::table::Check;
 use crate::finding::Finding;

@@ -6,7 +6,6 @@ use std::ops::Range;
 use kraftd_core::controller::partitions::replica::ReplicaPhase;
 use kraftd_core::image::BrokerPhase;
 use kraftd_core::keys::{DEMOTED, SICK_BROKERS, TRUSTED_DISKS};
-use kraftd_core::types::Json;
 use kraftd_core::types::format::{EXAMPLES_MAX, count, examples, form, number};
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
 use kraftd_core::types::proof::Damage;
@@ -14,6 +13,7 @@ use serde_json::{Value, json};
 
 use super::case::{Case, Obstacle, Outcome, Replica};
 use super::steps::Restored;
+use crate::json_stream::Json;
 
 pub struct Report {
     pub cases: Vec<Case>,

@@ -1,8 +1,9 @@
 //! The order of the writes. Kafka's requests are unconditional, so each follows a fresh read.
 
+use kraftd_common::Failure;
 use kraftd_core::controller::RECORDS_PER_OPERATION_MAX;
 use kraftd_core::image::{FoundPartition, Image};
-use kraftd_core::types::{Failure, NodeId, PartitionId};
+use kraftd_core::types::{NodeId, PartitionId};
 
 use super::case::{Case, Outcome, wins};
 use super::reorder::Reorder;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_common::certificate::Validity;
+use kraftd_common::layers::Place;
 use kraftd_core::records::readings::{Disk, Progress, Settings, Slowness, Stall};
-use kraftd_core::types::certificate::Validity;
-use kraftd_core::types::layers::Place;
 
 use super::fact::Fact;
 

@@ -1,7 +1,7 @@
 //! The entry of one broker in a controller's report. Each fact writes and reads its own part.
 
+use kraftd_common::reason::{CallStep, FailedCall, Reason, Right};
 use kraftd_core::records::readings::{Coverage, Gap, Part, Readings, Row};
-use kraftd_core::types::reason::{CallStep, FailedCall, Reason, Right};
 
 use super::fact::Fact;
 

@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use kraftd_core::types::reason::Reason;
+use kraftd_common::reason::Reason;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Fact<T> {

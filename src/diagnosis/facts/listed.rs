@@ -5,8 +5,10 @@ use std::fmt;
 use std::sync::Arc;
 
 use kraftd_core::image::{FoundPartition, Image, TopicRef};
+use kraftd_core::types::PartitionId;
+
+use crate::json_stream::Json;
 use kraftd_core::types::format::{EXAMPLES_MAX, examples};
-use kraftd_core::types::{Json, PartitionId};
 use smallvec::SmallVec;
 
 /// The length of lists, unless all entries are requested.

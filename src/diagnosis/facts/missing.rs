@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_common::reason::{Reason, Right};
 use kraftd_core::controller::safeguards::SickBrokerAction;
-use kraftd_core::types::reason::{Reason, Right};
 
 use super::broker::BrokerFacts;
 use super::subject::Subject;

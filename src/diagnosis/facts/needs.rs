@@ -1,8 +1,8 @@
 //! The kinds of facts that checks need, and which of them are missing.
 
+use kraftd_common::reason::Reason;
 use kraftd_core::controller::safeguards::SickBrokerAction;
 use kraftd_core::types::format::count;
-use kraftd_core::types::reason::Reason;
 
 use super::broker_view::BrokerView;
 use super::meter::{coordinators, disks, entrance, file, in_force, replication, transactions};

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kraftd_common::reason::{CallStep, FailedCall, Reason};
 use kraftd_core::image::Image;
 use kraftd_core::node::{Connection, Replica, Status};
 use kraftd_core::types::features::METADATA_VERSION;
 use kraftd_core::types::format::age_ms;
-use kraftd_core::types::reason::{CallStep, FailedCall, Reason};
 use kraftd_core::types::report::{NodeReport, Refusal};
 use kraftd_core::types::silence::BROKER_SILENT_MS;
 use kraftd_core::types::{Epoch, HostPort, NodeId, Timestamp};

@@ -1,9 +1,9 @@
 //! The facts about brokers as a controller sends them to commands, followers and observers.
 
 use bytes::Bytes;
+use kraftd_common::reason::Reason;
 use kraftd_core::records::readings::{Coverage, Disk, Gap, Readings};
 use kraftd_core::types::NodeId;
-use kraftd_core::types::reason::Reason;
 
 use super::broker::{BrokerFacts, Brokers};
 use super::entry::{Incoming, OLD_GAPS_MAX, Outgoing, clause};

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_common::layers::{Layer, Layers, Place};
 use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
 use kraftd_core::controller::partitions::election::UNCLEAN;
 use kraftd_core::keys;
 use kraftd_core::records::readings::{Overridden, Setting, Settings};
-use kraftd_core::types::layers::{Layer, Layers, Place};
 
 pub const AUTHORIZER: &str = "authorizer.class.name";
 pub const TRANSACTION_LIMIT: &str = "transaction.max.timeout.ms";

@@ -1,8 +1,9 @@
 //! Where the metadata of a diagnosis comes from.
 
+use kraftd_common::Failure;
+use kraftd_common::stray::Stray;
 use kraftd_core::types::format::{clock, number};
-use kraftd_core::types::stray::Stray;
-use kraftd_core::types::{Failure, Offset, Timestamp};
+use kraftd_core::types::{Offset, Timestamp};
 
 use super::broker_view::BrokerView;
 use crate::health::Applied;

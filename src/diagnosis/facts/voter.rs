@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_common::reason::{FailedCall, Reason, Right};
 use kraftd_core::raft::{DescribeQuorumResponse, LeaderHint, LocalStatus, RaftError, VoterView};
-use kraftd_core::types::reason::{FailedCall, Reason, Right};
 use kraftd_core::types::{ErrorCode, HostPort, NodeId};
 
 use super::settings::ControllerSettings;

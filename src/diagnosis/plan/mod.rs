@@ -11,12 +11,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use foldhash::fast::FixedState;
 use indexmap::IndexSet;
+use kraftd_common::Failure;
 use kraftd_core::controller::configs::min_isr::Defaults;
 use kraftd_core::controller::safeguards::SafeguardPolicy;
 use kraftd_core::image::{Broker, FoundPartition, Image};
 use kraftd_core::keys::{BROKER_PARTITIONS_MAX, DISK_WARN};
+use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{bytes, count};
-use kraftd_core::types::{Failure, NodeId};
 use smallvec::SmallVec;
 
 use self::placement::{Node, Placement, Row};

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_common::directory::Directory;
 use kraftd_core::image::{FoundPartition, Image, PartitionKey};
 use kraftd_core::types::PartitionId;
-use kraftd_core::types::directory::Directory;
 
 /// In bytes. Empty if no broker has answered.
 #[derive(Debug, Default)]

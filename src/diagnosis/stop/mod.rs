@@ -11,11 +11,12 @@ mod waves;
 
 use std::collections::BTreeSet;
 
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::configs::min_isr::Defaults;
 use kraftd_core::image::{BrokerPhase, Image};
 use kraftd_core::types::format::list;
 use kraftd_core::types::silence::STOP_EVIDENCE_MS;
-use kraftd_core::types::{Failure, FailureKind, Json, NodeId, NoteKind, Offset, quote};
+use kraftd_core::types::{NodeId, NoteKind, Offset, quote};
 use serde_json::{Value, json};
 
 use self::forecast::{Forecast, OUTCOMES};
@@ -26,6 +27,7 @@ pub use self::waves::waves;
 use super::facts::listed::{LISTED_MAX, names};
 use super::facts::quorum::QuorumView;
 use super::facts::subject::Subject;
+use crate::json_stream::Json;
 
 pub struct Answer {
     pub reply: Reply,

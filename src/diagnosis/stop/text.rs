@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_common::reason::Reason;
 use kraftd_core::controller::partitions::stop::Outcome;
 use kraftd_core::image::BrokerPhase;
 use kraftd_core::types::format::{EXAMPLES_MAX, count, examples, form, list, number, push_list};
-use kraftd_core::types::reason::Reason;
 use kraftd_core::types::{Illness, NodeId, NoteKind, Timestamp, majority};
 
 use super::forecast::{Forecast, OUTCOMES};

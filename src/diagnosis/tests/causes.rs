@@ -1,6 +1,6 @@
 //! What kraftd has observed outranks what it infers.
 
-use kraftd_core::types::reason::{CallStep, FailedCall, Reason};
+use kraftd_common::reason::{CallStep, FailedCall, Reason};
 
 use super::*;
 use crate::facts::broker::{BrokerFacts, Replication};

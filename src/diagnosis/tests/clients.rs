@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use kraftd_core::types::certificate::{Handshake, Validity};
-use kraftd_core::types::layers::{Description, Layer, Place};
-use kraftd_core::types::reason::{CallStep, FailedCall, Reason};
+use kraftd_common::certificate::{Handshake, Validity};
+use kraftd_common::layers::{Description, Layer, Place};
+use kraftd_common::reason::{CallStep, FailedCall, Reason};
 use kraftd_core::types::{ErrorCode, SecurityProtocol};
 
 use super::*;

@@ -1,9 +1,10 @@
 //! `kraftd elect` against a controller that compares nothing, and the advice that leads to it.
 
+use kraftd_common::Failure;
 use kraftd_core::controller::partitions::election::Election;
 use kraftd_core::image::FoundPartition;
 use kraftd_core::types::log_end::{Details, LogEnd, NoLogEnd};
-use kraftd_core::types::{BrokerNote, Failure, Note, NoteKind, PartitionId};
+use kraftd_core::types::{BrokerNote, Note, NoteKind, PartitionId};
 
 use super::*;
 use crate::elect::*;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use kraftd_core::types::layers::{Description, Layer, Layers, Place, Question};
-use kraftd_core::types::reason::Reason;
+use kraftd_common::layers::{Description, Layer, Layers, Place, Question};
+use kraftd_common::reason::Reason;
 
 use super::*;
 use crate::facts::meter::Meter;

@@ -1,6 +1,6 @@
 //! Settings with which clients cannot work, now or after an upgrade, and stalls without a cause.
 
-use kraftd_core::types::layers::{Layer, Place};
+use kraftd_common::layers::{Layer, Place};
 
 use super::stop::{cluster, question};
 use super::*;
@@ -155,7 +155,7 @@ fn stop_needs_the_minimum_of_each_broker_unless_elr_or_the_user_settles_it() {
     let mut cluster = cluster("---");
     cluster.topic("t", &[&[1, 2, 3]]);
     cluster.seen_by_a_client().min_isr =
-        Fact::Partial(1, kraftd_core::types::reason::Reason::Unanswered);
+        Fact::Partial(1, kraftd_common::reason::Reason::Unanswered);
     assert_eq!(cluster.brief(question(&[1])), "yes noReserve []");
     cluster.feature(ELR_VERSION, 0);
     assert_eq!(cluster.brief(question(&[1])), "unknown noReserve []");

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_common::directory::Directory;
+use kraftd_common::reason::{Reason, Right};
 use kraftd_core::types::SplitMix;
-use kraftd_core::types::directory::Directory;
-use kraftd_core::types::reason::{Reason, Right};
 
 use super::*;
 use crate::facts::meter::Meter;

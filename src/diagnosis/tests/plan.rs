@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
+use kraftd_common::directory::Directory;
 use kraftd_core::image::FoundPartition;
 use kraftd_core::types::SplitMix;
-use kraftd_core::types::directory::Directory;
 
 use super::*;
 use crate::plan::{Goal, Move, Plan, Request, Space};

@@ -1,7 +1,7 @@
 //! `make runbooks T=strays` lets a real broker make such folders.
 
+use kraftd_common::stray::Stray;
 use kraftd_core::types::PartitionId;
-use kraftd_core::types::stray::Stray;
 
 use super::*;
 

@@ -202,7 +202,7 @@ fn broker_that_stops_fetching_is_reported_before_it_is_fenced() {
 
     // Clients fail there too, which the user has not accepted.
     cluster.topic("t", &[&[2, 1]]);
-    let reason = kraftd_core::types::reason::Reason::NoListener("OUTSIDE".into());
+    let reason = kraftd_common::reason::Reason::NoListener("OUTSIDE".into());
     cluster.facts.brokers.entry(2).or_default().entrance = Fact::Missing(reason);
     for (rules, first) in [
         ("", Check::BrokerSilent),

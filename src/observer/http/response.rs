@@ -8,7 +8,7 @@ use http_body_util::channel::{Channel, Sender};
 use http_body_util::{Either, Full};
 use hyper::StatusCode;
 use hyper::header::{self, HeaderValue};
-use kraftd_core::types::{Failure, FailureKind};
+use kraftd_common::{Failure, FailureKind};
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout_at};

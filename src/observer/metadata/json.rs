@@ -1,6 +1,6 @@
 //! The tree as one JSON document.
 
-use kraftd_core::types::Json;
+use kraftd_diagnosis::Json;
 
 use super::tree::{Node, View};
 

@@ -3,11 +3,12 @@
 
 use std::sync::Arc;
 
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::Image;
 use kraftd_core::node::Status;
+use kraftd_core::types::Timestamp;
 use kraftd_core::types::format::age_ms;
 use kraftd_core::types::silence::STOP_EVIDENCE_MS;
-use kraftd_core::types::{Failure, FailureKind, Timestamp};
 use kraftd_diagnosis::checks::agreement::with_authorizer;
 use kraftd_diagnosis::checks::quorum;
 use kraftd_diagnosis::facts::source::{SourceKind, files_end};

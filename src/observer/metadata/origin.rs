@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use kraftd_core::types::{Failure, Offset};
+use kraftd_common::Failure;
+use kraftd_core::types::Offset;
 use kraftd_diagnosis::Timeline;
 use kraftd_shell::storage::backup::archive;
 use tempfile::TempDir;

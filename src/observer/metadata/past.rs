@@ -4,10 +4,11 @@ use std::path::Path;
 
 use jiff::civil;
 use jiff::tz::TimeZone;
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::Image;
 use kraftd_core::image::replayer::{OnFault, Replayer};
 use kraftd_core::types::format::{UNITS, clock, number};
-use kraftd_core::types::{Failure, FailureKind, Offset, Timestamp};
+use kraftd_core::types::{Offset, Timestamp};
 use kraftd_diagnosis::Timeline;
 use kraftd_shell::storage::formats::commit_file::{self, COMMIT_FILE};
 use kraftd_shell::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};

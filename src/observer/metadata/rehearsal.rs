@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::Settings;
 use kraftd_core::controller::rehearsal::{Counts, Difference, Rehearsal, Report};
 use kraftd_core::image::Image;
@@ -9,7 +10,7 @@ use kraftd_core::image::replayer::BadRecord;
 use kraftd_core::records::VersionedRecord;
 use kraftd_core::types::format::{age_ms, count, duration, examples, list, number};
 use kraftd_core::types::time::iso_time;
-use kraftd_core::types::{Failure, FailureKind, Offset, OneLine};
+use kraftd_core::types::{Offset, OneLine};
 use kraftd_shell::storage::listing::{self, Location};
 use serde_json::{Value, json};
 

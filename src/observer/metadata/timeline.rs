@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use kraftd_common::Failure;
 use kraftd_core::node::Published;
-use kraftd_core::types::{Failure, Offset};
+use kraftd_core::types::Offset;
 use kraftd_diagnosis::Timeline;
 use kraftd_shell::storage::listing;
 use kraftd_shell::storage::reader::{Item, Source};

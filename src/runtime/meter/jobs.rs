@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_common::reason::Reason;
 use kraftd_core::image::Image;
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
-use kraftd_core::types::reason::Reason;
 use kraftd_core::types::{ErrorCode, NodeId};
 use kraftd_diagnosis::facts::meter::job::{
     Ends, GroupProbe, Job, LATE_MS, Outcome, Probe, Stability, Task,

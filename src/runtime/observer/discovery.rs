@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::raft::CallFault;
 use kraftd_core::types::ErrorCode;
-use kraftd_core::types::{Failure, FailureKind};
 use kraftd_shell::config::HostPort;
 use kraftd_shell::server::PeerSettings;
 use kraftd_shell::server::peer::{Cluster, Connection, PeerError, visit};

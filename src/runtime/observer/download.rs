@@ -8,14 +8,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::node::PeerAnswer;
 use kraftd_core::raft::{
     FetchRequest, FetchResponse, FetchSnapshotRequest, QuorumState, RaftError, Request, Response,
 };
 use kraftd_core::records::batch::Batch;
-use kraftd_core::types::{
-    Epoch, ErrorCode, Failure, FailureKind, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid,
-};
+use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
 use kraftd_shell::config::HostPort;
 use kraftd_shell::server::PeerSettings;
 use kraftd_shell::server::peer::Connection;

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::Settings;
 use kraftd_core::node::{BrokersState, Published, Replica, Status};
 use kraftd_core::raft::RoleName;
 use kraftd_core::types::format::{age_ms, duration};
-use kraftd_core::types::{Failure, FailureKind, HostPort, Offset, Timestamp};
+use kraftd_core::types::{HostPort, Offset, Timestamp};
 use kraftd_diagnosis::facts::source::{Source, SourceKind};
 use kraftd_diagnosis::health::missing_servers;
 use kraftd_shell::server::PeerSettings;

@@ -5,7 +5,8 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use kraftd_core::types::{Failure, NodeId, Uuid};
+use kraftd_common::Failure;
+use kraftd_core::types::{NodeId, Uuid};
 use kraftd_shell::config::HostPort;
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::directory::{PARTITION_DIR, random_id};

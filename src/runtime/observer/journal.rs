@@ -5,11 +5,12 @@ use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
+use kraftd_common::Failure;
 use kraftd_core::node::Published;
 use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::records::{NoOpRecord, Record, VersionedRecord};
 use kraftd_core::types::format::age_ms;
-use kraftd_core::types::{Epoch, Failure, Offset, OffsetAndEpoch, Timestamp};
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 use kraftd_shell::storage::copy::CopiedSegment;
 use kraftd_shell::storage::snapshot::SnapshotWriter;
 use tempfile::TempDir;

@@ -3,12 +3,13 @@
 
 use std::path::{Path, PathBuf};
 
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::replayer::{BadRecord, Incomplete, OnFault, Replayer, Visitor};
 use kraftd_core::node::{Published, RetentionRules};
 use kraftd_core::raft::QuorumState;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::format::age_ms;
-use kraftd_core::types::{Failure, FailureKind, Instant, Now, Offset, OffsetAndEpoch, Timestamp};
+use kraftd_core::types::{Instant, Now, Offset, OffsetAndEpoch, Timestamp};
 use kraftd_shell::storage::copy::{self, Comparison, Content, LogCopy};
 use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
 use kraftd_shell::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};

@@ -21,10 +21,11 @@ use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::Settings;
 use kraftd_core::image::Image;
 use kraftd_core::node::{Event, Node};
-use kraftd_core::types::{Failure, FailureKind, NodeId, Offset};
+use kraftd_core::types::{NodeId, Offset};
 use kraftd_shell::server::{PeerSettings, Peers};
 use kraftd_shell::storage::FaultKind;
 use kraftd_shell::storage::directory::{Opened, PARTITION_DIR};

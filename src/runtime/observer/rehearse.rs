@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_common::Failure;
 use kraftd_core::controller::Settings;
 use kraftd_core::controller::rehearsal::Rehearsal;
 use kraftd_core::node::Published;
-use kraftd_core::types::Failure;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::timeout;

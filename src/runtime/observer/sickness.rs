@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_common::Failure;
 use kraftd_core::controller::safeguards::SickBrokerAction;
 use kraftd_core::records::Endpoint;
-use kraftd_core::types::Failure;
 use kraftd_core::types::NodeId;
 use kraftd_shell::config::HostPort;
 use kraftd_shell::config::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, SICK_ACTION};

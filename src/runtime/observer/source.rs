@@ -9,9 +9,10 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
+use kraftd_common::Failure;
 use kraftd_core::node::{Published, SourceState, Status};
 use kraftd_core::raft::RoleName;
-use kraftd_core::types::{Failure, Instant, Now, Offset};
+use kraftd_core::types::{Instant, Now, Offset};
 use kraftd_shell::net::kubernetes;
 use kraftd_shell::storage::copy;
 use kraftd_shell::storage::directory::PARTITION_DIR;

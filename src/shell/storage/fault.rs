@@ -4,7 +4,7 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
-use kraftd_core::types::{Failure, FailureKind};
+use kraftd_common::{Failure, FailureKind};
 
 /// The kind of an error. Code compares this, people read the sentence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

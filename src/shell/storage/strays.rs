@@ -3,8 +3,8 @@
 
 use std::path::Path;
 
+use kraftd_common::stray::Stray;
 use kraftd_core::types::PartitionId;
-use kraftd_core::types::stray::Stray;
 
 use super::fault::Result;
 use super::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};

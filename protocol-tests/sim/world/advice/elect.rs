@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_common::Failure;
 use kraftd_core::controller::Request;
 use kraftd_core::image::{ConfigResource, FoundPartition, Image};
 use kraftd_core::keys::DEMOTED;
-use kraftd_core::types::{Failure, NodeId};
+use kraftd_core::types::NodeId;
 use kraftd_diagnosis::PartitionName;
 use kraftd_diagnosis::elect::{
     Admin, Answer, Case, Obstacle, Options, Outcome, Refusals, Reorder, Restored, execute,

@@ -1,11 +1,11 @@
 //! Findings for given views. `compat/commands/quorum_command.rs` runs the command against real
 //! quorums.
 
+use kraftd_common::reason::{CallStep, FailedCall};
 use kraftd_core::raft::{
     DescribeQuorumResponse, LeaderHint, LocalStatus, RaftError, ReplicaState, RoleName, VoterView,
 };
 use kraftd_core::types::conflict::{HaltScope, HistoryConflict};
-use kraftd_core::types::reason::{CallStep, FailedCall};
 use kraftd_core::types::{Epoch, NodeId, ReplicaKey, Uuid};
 use kraftd_diagnosis::ClusterFacts;
 use kraftd_diagnosis::facts::voter::Answer;

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_common::certificate::Validity;
 use kraftd_core::image::Broker;
 use kraftd_core::records::readings::Stall;
-use kraftd_core::types::certificate::Validity;
 use kraftd_core::types::format::{clock, count, examples, form, number, span};
 use kraftd_core::types::{NodeId, PartitionId};
 

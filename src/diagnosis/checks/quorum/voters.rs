@@ -1,10 +1,10 @@
 //! What is wrong with single controllers, each with its remedy.
 
+use kraftd_common::reason::CallStep;
 use kraftd_core::raft::VoterView;
 use kraftd_core::types::features::METADATA_VERSION;
 use kraftd_core::types::format::span;
 use kraftd_core::types::ids::base64url;
-use kraftd_core::types::reason::CallStep;
 use kraftd_core::types::{NodeId, ReplicaKey, counted};
 
 use crate::checks::agreement;

@@ -5,11 +5,11 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_common::pause::Pause;
+use kraftd_common::reason::Reason;
 use kraftd_core::image::FoundPartition;
 use kraftd_core::records::readings::Stall;
 use kraftd_core::types::java_order::string_hash;
-use kraftd_core::types::pause::Pause;
-use kraftd_core::types::reason::Reason;
 use kraftd_core::types::{ErrorCode, Instant};
 
 use super::gauge::{Gauge, Moment, Reported, Wait};

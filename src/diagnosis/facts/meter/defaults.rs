@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_common::layers::{Layer, Layers, Place};
 use kraftd_core::keys::{self, Key, TOPIC_KEYS};
-use kraftd_core::types::layers::{Layer, Layers, Place};
 
 use crate::facts::broker::Difference;
 

@@ -4,11 +4,11 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use kraftd_common::directory::Directory;
+use kraftd_common::pause::Pause;
+use kraftd_common::reason::Reason;
 use kraftd_core::records::readings::{Disk, Spare, TopicSize};
 use kraftd_core::types::Instant;
-use kraftd_core::types::directory::Directory;
-use kraftd_core::types::pause::Pause;
-use kraftd_core::types::reason::Reason;
 
 use super::gauge::{Gauge, Moment, Reported, Wait};
 use super::job::{Outcome, Task};

@@ -1,8 +1,8 @@
 //! Whether a broker accepts a new connection. An open one outlives a wrong address, a wrong
 //! password and the end of a certificate.
 
-use kraftd_core::types::certificate::{Handshake, Validity};
-use kraftd_core::types::reason::{CallStep, Reason};
+use kraftd_common::certificate::{Handshake, Validity};
+use kraftd_common::reason::{CallStep, Reason};
 use kraftd_core::types::{Instant, SecurityProtocol, Timestamp};
 
 use super::gauge::{Gauge, Moment, Reported};

@@ -1,11 +1,11 @@
 //! The settings of one registration of a broker: read at its start, and after each dynamic change.
 //! For a fenced broker, the same query shows whether its process still runs.
 
+use kraftd_common::layers::Question;
+use kraftd_common::reason::Reason;
 use kraftd_core::image::{BrokerPhase, ConfigMap};
 use kraftd_core::records::readings::{CutOff, Settings};
 use kraftd_core::types::Instant;
-use kraftd_core::types::layers::Question;
-use kraftd_core::types::reason::Reason;
 
 use super::gauge::{Gauge, Moment, Reported};
 use super::job::{Outcome, Pace, Task};

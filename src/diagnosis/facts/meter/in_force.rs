@@ -8,12 +8,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use kraftd_common::layers::{Description, Layer, Layers, Place, Question};
+use kraftd_common::pause::Pause;
+use kraftd_common::reason::{Reason, Right};
 use kraftd_core::controller::configs::releases::why_unreadable;
 use kraftd_core::image::{ConfigMap, ConfigResource, Image};
 use kraftd_core::keys::{self, BROKER, Key, Mode, TOPIC};
-use kraftd_core::types::layers::{Description, Layer, Layers, Place, Question};
-use kraftd_core::types::pause::Pause;
-use kraftd_core::types::reason::{Reason, Right};
 use kraftd_core::types::{ErrorCode, Instant, NodeId};
 
 use super::defaults::{self, TopicDefaults};

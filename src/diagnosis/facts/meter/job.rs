@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_common::certificate::Handshake;
+use kraftd_common::directory::Directory;
+use kraftd_common::layers::{Described, Question};
+use kraftd_common::reason::Reason;
 use kraftd_core::controller::safeguards::queried_partition;
 use kraftd_core::image::{FoundPartition, PartitionKey};
 use kraftd_core::records::readings::Stall;
-use kraftd_core::types::certificate::Handshake;
-use kraftd_core::types::directory::Directory;
-use kraftd_core::types::layers::{Described, Question};
 use kraftd_core::types::log_end::QueriedPartition;
-use kraftd_core::types::reason::Reason;
 use kraftd_core::types::{BrokerEpoch, ErrorCode, Uuid};
 
 /// The pause between two calls of [`super::Meter::due`].

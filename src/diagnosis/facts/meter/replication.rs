@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_common::reason::{Reason, Right};
 use kraftd_core::image::Image;
 use kraftd_core::records::readings::{Progress, Slowness};
-use kraftd_core::types::reason::{Reason, Right};
 use kraftd_core::types::{Instant, Uuid};
 
 use super::catch_up::CatchUp;

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_common::reason::{Reason, Right};
 use kraftd_core::controller::configs::min_isr::Defaults;
 use kraftd_core::image::{FoundPartition, PartitionKey, ScanPosition};
 use kraftd_core::records::readings::Stall;
-use kraftd_core::types::reason::{Reason, Right};
 use kraftd_core::types::{Instant, NodeId};
 
 use super::coordinators::stall_of;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_common::Failure;
 use kraftd_core::image::replayer::{OnFault, Replayer};
 use kraftd_core::image::{ConfigResource, Image, Partition};
 use kraftd_core::records::{
@@ -10,7 +11,7 @@ use kraftd_core::records::{
     RemoveAccessControlEntryRecord, RemoveTopicRecord, TopicRecord, UnregisterBrokerRecord,
 };
 use kraftd_core::types::features::KRAFT_VERSION;
-use kraftd_core::types::{Failure, NodeId, Offset, PartitionId, Uuid};
+use kraftd_core::types::{NodeId, Offset, PartitionId, Uuid};
 
 /// The next image. A reading that fails drops its draft, so the last image stays whole.
 pub(super) struct Draft {

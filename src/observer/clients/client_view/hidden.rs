@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_common::pause::Pause;
+use kraftd_common::reason::Reason;
 use kraftd_core::image::Image;
 use kraftd_core::types::NodeId;
-use kraftd_core::types::pause::Pause;
-use kraftd_core::types::reason::Reason;
 use kraftd_diagnosis::Fact;
 use kraftd_shell::server::brokers::{Pool, Target};
 use kraftd_shell::server::peer::{Connection, PeerError};

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_common::Failure;
 use kraftd_core::records::{Endpoint, PartitionRecord};
 use kraftd_core::types::ids::DIR_UNASSIGNED;
-use kraftd_core::types::{Failure, NodeId, SecurityProtocol, Uuid};
+use kraftd_core::types::{NodeId, SecurityProtocol, Uuid};
 use kraftd_shell::server::brokers::listing::Reassignments;
 use kraftd_shell::server::peer::{Cluster, Connection, PeerError};
 

@@ -14,11 +14,12 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_common::pause::Pause;
+use kraftd_common::reason::{Reason, Right};
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::{Broker, Image};
 use kraftd_core::types::features::KRAFT_VERSION;
-use kraftd_core::types::pause::Pause;
-use kraftd_core::types::reason::{Reason, Right};
-use kraftd_core::types::{ErrorCode, Failure, FailureKind, HostPort};
+use kraftd_core::types::{ErrorCode, HostPort};
 use kraftd_diagnosis::Fact;
 use kraftd_diagnosis::facts::broker_view::BrokerView;
 use kraftd_diagnosis::facts::voter::{Answer, VoterFacts};

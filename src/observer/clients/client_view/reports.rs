@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use kraftd_common::pause::Pause;
 use kraftd_core::raft::DescribeQuorumResponse;
-use kraftd_core::types::pause::Pause;
 use kraftd_core::types::{ErrorCode, HostPort};
 use kraftd_shell::server::PeerSettings;
 use kraftd_shell::server::peer::{Connection, PeerError};

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_common::Failure;
+use kraftd_common::layers::{Layers, Place, Question};
+use kraftd_common::reason::Reason;
 use kraftd_core::image::ConfigResource;
-use kraftd_core::types::layers::{Layers, Place, Question};
-use kraftd_core::types::reason::Reason;
-use kraftd_core::types::{ErrorCode, Failure};
+use kraftd_core::types::ErrorCode;
 use kraftd_diagnosis::Fact;
 use kraftd_shell::server::brokers::Pool;
 use kraftd_shell::server::peer::Connection;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kraftd_core::types::reason::Reason;
+use kraftd_common::reason::Reason;
 use kraftd_diagnosis::facts::voter::{Answer, Target, Way};
 use kraftd_shell::config::HostPort;
 use kraftd_shell::server::PeerSettings;

@@ -4,9 +4,9 @@
 //! each contribute a part, and a part stays unknown if its request is rejected. None of them
 //! changes anything. kraftd adds its whole view to DescribeQuorum on request.
 
+use kraftd_common::reason::{CallStep, FailedCall, Reason};
 use kraftd_core::raft::{RaftError, VoterView};
 use kraftd_core::types::features::KRAFT_VERSION;
-use kraftd_core::types::reason::{CallStep, FailedCall, Reason};
 use kraftd_core::types::{NodeId, ReplicaKey, Uuid};
 use kraftd_diagnosis::facts::settings::compared_keys;
 use kraftd_diagnosis::facts::voter::VoterFacts;

@@ -1,8 +1,8 @@
 //! When the end of a certificate deserves a warning. Certificates of a day are as normal as those
 //! of a year, so each limit is a share of the lifetime, too.
 
+use kraftd_common::certificate::{Handshake, Validity};
 use kraftd_core::types::Timestamp;
-use kraftd_core::types::certificate::{Handshake, Validity};
 use rustls::pki_types::{CertificateDer, UnixTime};
 
 use super::x509::Certificate;

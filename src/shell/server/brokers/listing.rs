@@ -8,12 +8,12 @@ use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
 use kafka_protocol::messages::describe_topic_partitions_response as described;
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
+use kraftd_common::directory::Directory;
+use kraftd_common::layers::{Layer, Layers, Place, Question};
+use kraftd_common::reason::{Reason, Right};
 use kraftd_core::image::configs;
 use kraftd_core::records::PartitionRecord;
-use kraftd_core::types::directory::Directory;
 use kraftd_core::types::ids::{DIR_LOST, DIR_UNASSIGNED};
-use kraftd_core::types::layers::{Layer, Layers, Place, Question};
-use kraftd_core::types::reason::{Reason, Right};
 use kraftd_core::types::{ErrorCode, Uuid};
 
 use crate::server::peer::connection::Connection;

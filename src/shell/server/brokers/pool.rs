@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Mutex;
 use std::time::Duration;
 
+use kraftd_common::certificate::Handshake;
+use kraftd_common::directory::Directory;
+use kraftd_common::layers::{Described, Description, Question};
+use kraftd_common::pause::Pause;
+use kraftd_common::reason::{Reason, Right};
 use kraftd_core::image::{Broker, configs};
 use kraftd_core::records::Endpoint;
-use kraftd_core::types::certificate::Handshake;
-use kraftd_core::types::directory::Directory;
-use kraftd_core::types::layers::{Described, Description, Question};
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd, QueriedPartition};
-use kraftd_core::types::pause::Pause;
-use kraftd_core::types::reason::{Reason, Right};
 use kraftd_core::types::{BrokerEpoch, ErrorCode, HostPort, NodeId};
 use tokio::time::Instant;
 

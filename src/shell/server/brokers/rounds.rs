@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_common::reason::{CallStep, Reason, Right};
 use kraftd_core::controller::safeguards::{ExternalBrokerMonitor, OffsetQueryResult};
 use kraftd_core::image::{Broker, Image};
 use kraftd_core::types::log_end::{LogAnswer, LogQuery, NoLogEnd, QueryFailure};
-use kraftd_core::types::reason::{CallStep, Reason, Right};
 use kraftd_core::types::{self, BrokerEpoch, Diagnosis, NodeId};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, Encodable};
+use kraftd_common::certificate::Handshake;
+use kraftd_common::reason::CallStep;
 use kraftd_core::node::PeerAnswer;
 use kraftd_core::raft::{CallFault, PeerRequest, Request};
 use kraftd_core::types::CallId;
-use kraftd_core::types::certificate::Handshake;
-use kraftd_core::types::reason::CallStep;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout_at};
 

@@ -4,8 +4,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use kraftd_common::reason::CallStep;
 use kraftd_core::raft::CallFault;
-use kraftd_core::types::reason::CallStep;
 use rustix::net::sockopt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};

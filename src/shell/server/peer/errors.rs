@@ -2,8 +2,8 @@
 
 use std::io;
 
+use kraftd_common::reason::{CallStep, FailedCall, Reason};
 use kraftd_core::raft::CallFault;
-use kraftd_core::types::reason::{CallStep, FailedCall, Reason};
 
 use crate::net::Tls;
 use crate::wire::raft::client_responses::Garbage;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kraftd_core::types::reason::CallStep;
+use kraftd_common::reason::CallStep;
 use kraftd_core::types::{OneLine, quote};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;

@@ -9,7 +9,7 @@ use std::path::Path;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use kraftd_core::types::Failure;
+use kraftd_common::Failure;
 use tempfile::{NamedTempFile, TempDir};
 
 use crate::storage::fs::{self, File, Mode, atomic};

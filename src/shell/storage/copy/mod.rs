@@ -10,8 +10,9 @@ use std::collections::{BTreeSet, VecDeque};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use kraftd_common::Failure;
 use kraftd_core::records::batch::Batch;
-use kraftd_core::types::{Failure, Offset, OffsetAndEpoch, Timestamp};
+use kraftd_core::types::{Offset, OffsetAndEpoch, Timestamp};
 
 use self::extent::Extent;
 use self::writers::cannot;

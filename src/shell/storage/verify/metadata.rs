@@ -1,8 +1,9 @@
 //! The image as the state that `fsck` replays and compares.
 
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::replayer::{OnFault, Replayer};
 use kraftd_core::records::{Record, VersionedRecord};
-use kraftd_core::types::{Failure, FailureKind, Offset};
+use kraftd_core::types::Offset;
 
 use crate::storage::verify::State;
 

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use kraftd_common::Failure;
 use kraftd_core::records::Record;
-use kraftd_core::types::Failure;
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 
 use crate::storage::recovery::finding::{Finding, Severity};

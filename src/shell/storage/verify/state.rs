@@ -6,10 +6,10 @@
 use std::collections::VecDeque;
 use std::path::Path;
 
+use kraftd_common::FailureKind;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::records::control::ControlRecord;
 use kraftd_core::records::{RecordFault, VersionedRecord};
-use kraftd_core::types::FailureKind;
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 
 use super::report::NEWER;

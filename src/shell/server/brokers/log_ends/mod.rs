@@ -6,11 +6,11 @@ mod search;
 
 use std::time::Duration;
 
+use kraftd_common::certificate::Handshake;
+use kraftd_common::reason::{CallStep, FailedCall, Reason, Right};
 use kraftd_core::raft::CallFault;
-use kraftd_core::types::certificate::Handshake;
 use kraftd_core::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Wanted};
 use kraftd_core::types::quote;
-use kraftd_core::types::reason::{CallStep, FailedCall, Reason, Right};
 use tokio::time::Instant;
 
 pub(super) use self::extents::{read, sample};

@@ -1,6 +1,6 @@
 //! What a new handshake has shown of a broker's certificate.
 
-use super::Timestamp;
+use kraftd_core::types::Timestamp;
 
 /// The worst last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

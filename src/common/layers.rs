@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::ErrorCode;
+use kraftd_core::types::ErrorCode;
+
 use super::reason::Reason;
 
 /// What to read of the settings at one broker.

@@ -1,6 +1,6 @@
 //! A replica that a broker has set aside.
 
-use super::{NodeId, PartitionId, Uuid};
+use kraftd_core::types::{NodeId, PartitionId, Uuid};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stray {

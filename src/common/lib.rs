@@ -1,0 +1,14 @@
+//! The types that the shell, the diagnosis and the commands share, and that the core never uses.
+//!
+//! Most of them are what the shell reads from a broker and the diagnosis judges. They are plain
+//! data, without IO.
+
+pub mod certificate;
+pub mod directory;
+mod failure;
+pub mod layers;
+pub mod pause;
+pub mod reason;
+pub mod stray;
+
+pub use failure::{Failure, FailureKind};
