@@ -6,7 +6,23 @@ use crate::image::ZkMigration;
 use crate::records::{
     AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord, Record, VersionedRecord,
 };
+use crate::types::Offset;
 use crate::types::features::{ELR_VERSION, METADATA_VERSION, MetadataVersion};
+
+/// Why this controller must not become active.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ActivationError {
+    #[error(
+        "the log has an open metadata transaction at offset {offset}, but metadata.version {level} \
+         does not support transactions"
+    )]
+    UnsupportedTransaction {
+        offset: Offset,
+        level: MetadataVersion,
+    },
+    #[error("the log is empty and the bootstrap records have an unknown metadata.version {level}")]
+    UnknownBootstrapLevel { level: i16 },
+}
 
 /// The records and whether they must be in one batch. For an empty log these are the bootstrap
 /// records, in a metadata transaction (KIP-868) if the level supports it. For any other log it is
@@ -18,7 +34,7 @@ use crate::types::features::{ELR_VERSION, METADATA_VERSION, MetadataVersion};
 pub(crate) fn records(
     view: &View<'_>,
     bootstrap: &[VersionedRecord],
-) -> Result<(Vec<VersionedRecord>, bool), String> {
+) -> Result<(Vec<VersionedRecord>, bool), ActivationError> {
     if view.image.zk_migration() != ZkMigration::Done {
         tracing::warn!(
             "The migration from ZooKeeper was not finalized with Kafka 3.9: this controller \
@@ -35,10 +51,7 @@ pub(crate) fn records(
     let mut records = Vec::new();
     if let Some(offset) = open {
         if !level.supports_transactions() {
-            return Err(format!(
-                "the log has an open metadata transaction at offset {offset}, but metadata.version \
-                 {level} does not support transactions"
-            ));
+            return Err(ActivationError::UnsupportedTransaction { offset, level });
         }
         tracing::info!("Aborting the open metadata transaction at offset {offset}");
         let abort = AbortTransactionRecord {
@@ -81,13 +94,9 @@ fn bootstrap_feature(bootstrap: &[VersionedRecord], name: &str) -> i16 {
         .unwrap_or(0)
 }
 
-fn bootstrap_level(bootstrap: &[VersionedRecord]) -> Result<MetadataVersion, String> {
+fn bootstrap_level(bootstrap: &[VersionedRecord]) -> Result<MetadataVersion, ActivationError> {
     let level = bootstrap_feature(bootstrap, METADATA_VERSION);
-    MetadataVersion::from_level(level).ok_or_else(|| {
-        format!(
-            "the log is empty and the bootstrap records have an unknown metadata.version {level}"
-        )
-    })
+    MetadataVersion::from_level(level).ok_or(ActivationError::UnknownBootstrapLevel { level })
 }
 
 #[cfg(test)]
@@ -226,7 +235,8 @@ mod tests {
     fn activation_fails_without_a_known_metadata_version() {
         for bootstrap in [vec![], vec![feature(METADATA_VERSION, 6)]] {
             let records = World::empty().rule(|view, _| records(view, &bootstrap));
-            assert!(records.unwrap_err().contains("metadata.version"));
+            let message = records.unwrap_err().to_string();
+            assert!(message.contains("metadata.version"));
         }
     }
 }

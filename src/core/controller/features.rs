@@ -1,6 +1,7 @@
 //! UpdateFeatures (KIP-584, KIP-778, KIP-1022): changes finalized levels, all or none.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use indexmap::IndexMap;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
@@ -13,7 +14,7 @@ use super::{Decision, KraftUpgrade, Reply, View, bounded_items, text};
 use crate::image::{ConfigResource, FeatureRange, configs};
 use crate::records::{ConfigRecord, FeatureLevelRecord, NoOpRecord, Record, VersionedRecord};
 use crate::types::features::{
-    ELR_VERSION, Feature, KRAFT_VERSION, METADATA_VERSION, MetadataVersion,
+    ELR_VERSION, Feature, FeatureLevelError, KRAFT_VERSION, METADATA_VERSION, MetadataVersion,
 };
 use crate::types::java_order::as_hashed;
 use crate::types::{ApiError, ErrorCode, NodeId};
@@ -28,6 +29,77 @@ const UNSAFE_DOWNGRADE: i8 = 3;
 
 /// The last version whose response has a result for each feature.
 const VERSION_OF_RESULTS_MAX: i16 = 1;
+
+/// Why the update of one feature is rejected. Clients get these messages, which are Java's.
+#[derive(Debug, thiserror::Error)]
+enum UpdateError {
+    #[error("Invalid update version {level} for feature {feature}. {cause}")]
+    Invalid {
+        feature: String,
+        level: i16,
+        cause: InvalidUpdate,
+    },
+    #[error(
+        "Unsupported metadata.version downgrade from {current} to {level}. Refusing to perform the \
+         requested downgrade because it might delete metadata information."
+    )]
+    LossyDowngrade { current: i16, level: i16 },
+    #[error(
+        "Unsupported metadata.version downgrade from {current} to {level}. Unsafe metadata \
+         downgrade is not supported in this version."
+    )]
+    UnsafeDowngrade { current: i16, level: i16 },
+}
+
+/// The cause of [`UpdateError::Invalid`].
+#[derive(Debug, thiserror::Error)]
+enum InvalidUpdate {
+    #[error("The controller does not support the given upgrade type.")]
+    UnknownUpgradeType,
+    #[error("A feature version cannot be less than 0.")]
+    NegativeLevel,
+    #[error("{0} does not support this feature.")]
+    UnsupportedFeature(RegisteredNode),
+    #[error("{node} only supports versions {min}-{max}")]
+    UnsupportedLevel {
+        node: RegisteredNode,
+        min: i16,
+        max: i16,
+    },
+    #[error("controller {0} has not registered, and may not support this feature")]
+    UnregisteredVoter(NodeId),
+    #[error(
+        "Can't downgrade the version of this feature without setting the upgrade type to either \
+         safe or unsafe downgrade."
+    )]
+    UpgradeToLowerLevel,
+    #[error("Can't downgrade to a newer version.")]
+    DowngradeToHigherLevel,
+    #[error("Can't downgrade the version of this feature.")]
+    KraftDowngrade,
+    #[error("Feature {0} not found.")]
+    UnknownFeature(String),
+    #[error(transparent)]
+    Level(FeatureLevelError),
+}
+
+/// A node whose supported features the controller knows.
+#[derive(Clone, Copy, Debug)]
+enum RegisteredNode {
+    LocalController(NodeId),
+    Controller(NodeId),
+    Broker(NodeId),
+}
+
+impl fmt::Display for RegisteredNode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::LocalController(id) => write!(f, "Local controller {id}"),
+            Self::Controller(id) => write!(f, "Controller {id}"),
+            Self::Broker(id) => write!(f, "Broker {id}"),
+        }
+    }
+}
 
 /// Handles UpdateFeatures v0 to v2. As in Java, the flag `AllowDowngrade` of version 0 is ignored.
 ///
@@ -48,7 +120,7 @@ pub(super) fn decide(
     let mut response = UpdateFeaturesResponse::default();
     let mut records = match update_all(view, &updates) {
         Ok(records) => records,
-        Err(reason) => return Ok(Decision::only(refused(&reason))),
+        Err(error) => return Ok(Decision::only(refused(&error.to_string()))),
     };
     if version <= VERSION_OF_RESULTS_MAX {
         let done = |update: &FeatureUpdateKey| {
@@ -90,7 +162,7 @@ pub fn refused(reason: &str) -> Reply {
 fn update_all(
     view: &View<'_>,
     updates: &IndexMap<&str, &FeatureUpdateKey>,
-) -> Result<Vec<VersionedRecord>, String> {
+) -> Result<Vec<VersionedRecord>, UpdateError> {
     // The levels after the request: a feature may depend on another one of the same request.
     let mut proposed: BTreeMap<&str, i16> = view.image.features().iter().collect();
     let levels = updates.iter();
@@ -111,42 +183,38 @@ fn update_one(
     name: &str,
     update: &FeatureUpdateKey,
     proposed: &BTreeMap<&str, i16>,
-) -> Result<Option<VersionedRecord>, String> {
+) -> Result<Option<VersionedRecord>, UpdateError> {
     let level = update.max_version_level;
     let current = if name == KRAFT_VERSION {
         view.kraft_version
     } else {
         view.image.features().level(name)
     };
-    let invalid =
-        |reason: String| format!("Invalid update version {level} for feature {name}. {reason}");
+    let invalid = |cause| UpdateError::Invalid {
+        feature: name.to_owned(),
+        level,
+        cause,
+    };
+
     if !(UPGRADE..=UNSAFE_DOWNGRADE).contains(&update.upgrade_type) {
-        return Err(invalid(
-            "The controller does not support the given upgrade type.".into(),
-        ));
+        return Err(invalid(InvalidUpdate::UnknownUpgradeType));
     }
     if level < 0 {
-        return Err(invalid("A feature version cannot be less than 0.".into()));
+        return Err(invalid(InvalidUpdate::NegativeLevel));
     }
     check_support(view, name, level).map_err(invalid)?;
+
     let upgrade = update.upgrade_type == UPGRADE;
     if level < current && upgrade {
-        return Err(invalid(
-            "Can't downgrade the version of this feature without setting the upgrade type to \
-             either safe or unsafe downgrade."
-                .into(),
-        ));
+        return Err(invalid(InvalidUpdate::UpgradeToLowerLevel));
     }
     if level > current && !upgrade {
-        return Err(invalid("Can't downgrade to a newer version.".into()));
+        return Err(invalid(InvalidUpdate::DowngradeToHigherLevel));
     }
+
     match name {
         METADATA_VERSION => check_metadata_version(current, level, update.upgrade_type)?,
-        KRAFT_VERSION if level < current => {
-            return Err(invalid(
-                "Can't downgrade the version of this feature.".into(),
-            ));
-        }
+        KRAFT_VERSION if level < current => return Err(invalid(InvalidUpdate::KraftDowngrade)),
         // The quorum writes the level. The reply is sent after the commit of this NoOp record.
         KRAFT_VERSION => {
             return Ok(upgrade.then(|| Record::NoOp(NoOpRecord::default()).at(0)));
@@ -163,61 +231,65 @@ fn update_one(
 
 /// Every node must support the level: this one, all registered brokers and, at levels at which
 /// controllers register, all controllers and voters.
-fn check_support(view: &View<'_>, name: &str, level: i16) -> Result<(), String> {
-    let own = view.settings.node_id;
-    let local = view.settings.supported_features.get(name).copied();
-    supports(local, level, format_args!("Local controller {own}"))?;
+fn check_support(view: &View<'_>, name: &str, level: i16) -> Result<(), InvalidUpdate> {
+    let local_id = view.settings.node_id;
+    let local_range = view.settings.supported_features.get(name).copied();
+    check_range(
+        local_range,
+        level,
+        RegisteredNode::LocalController(local_id),
+    )?;
+
     for (id, broker) in view.image.brokers() {
         let range = broker.features.get(name).copied();
-        supports(range, level, format_args!("Broker {id}"))?;
+        check_range(range, level, RegisteredNode::Broker(*id))?;
     }
+
     if !metadata_version(view.image).controller_registration() {
         return Ok(());
     }
     for (id, controller) in view.image.controllers() {
-        if *id != own {
+        if *id != local_id {
             let range = controller.features.get(name).copied();
-            supports(range, level, format_args!("Controller {id}"))?;
+            check_range(range, level, RegisteredNode::Controller(*id))?;
         }
     }
-    let known = |id: &&NodeId| **id == own || view.image.controllers().contains_key(*id);
+
+    let is_known = |id: &NodeId| *id == local_id || view.image.controllers().contains_key(id);
     let mut voters = view.settings.static_voters.iter().chain(view.voters);
-    match voters.find(|id| !known(id)) {
-        Some(id) => Err(format!(
-            "controller {id} has not registered, and may not support this feature"
-        )),
+    match voters.find(|id| !is_known(id)) {
+        Some(id) => Err(InvalidUpdate::UnregisteredVoter(*id)),
         None => Ok(()),
     }
 }
 
-fn supports(
+fn check_range(
     range: Option<FeatureRange>,
     level: i16,
-    who: std::fmt::Arguments<'_>,
-) -> Result<(), String> {
+    node: RegisteredNode,
+) -> Result<(), InvalidUpdate> {
+    // A node that does not know a feature supports only level 0, which disables it.
     let (min, max) = range.unwrap_or((0, 0));
     if (min..=max).contains(&level) {
         return Ok(());
     }
     if max == 0 {
-        return Err(format!("{who} does not support this feature."));
+        return Err(InvalidUpdate::UnsupportedFeature(node));
     }
-    Err(format!("{who} only supports versions {min}-{max}"))
+    Err(InvalidUpdate::UnsupportedLevel { node, min, max })
 }
 
-fn check_metadata_version(current: i16, level: i16, upgrade_type: i8) -> Result<(), String> {
+fn check_metadata_version(current: i16, level: i16, upgrade_type: i8) -> Result<(), UpdateError> {
     let changed = MetadataVersion(current).metadata_changed_between(MetadataVersion(level));
     if level >= current || !changed {
         return Ok(());
     }
-    let reason = if upgrade_type == SAFE_DOWNGRADE {
-        "Refusing to perform the requested downgrade because it might delete metadata information."
+
+    if upgrade_type == SAFE_DOWNGRADE {
+        Err(UpdateError::LossyDowngrade { current, level })
     } else {
-        "Unsafe metadata downgrade is not supported in this version."
-    };
-    Err(format!(
-        "Unsupported metadata.version downgrade from {current} to {level}. {reason}"
-    ))
+        Err(UpdateError::UnsafeDowngrade { current, level })
+    }
 }
 
 /// Checks the other features that the level depends on.
@@ -225,9 +297,13 @@ fn check_dependencies(
     name: &str,
     level: i16,
     proposed: &BTreeMap<&str, i16>,
-) -> Result<(), String> {
-    let feature = Feature::by_name(name).ok_or_else(|| format!("Feature {name} not found."))?;
-    feature.validate(level, |other| proposed.get(other).copied())
+) -> Result<(), InvalidUpdate> {
+    let Some(feature) = Feature::by_name(name) else {
+        return Err(InvalidUpdate::UnknownFeature(name.to_owned()));
+    };
+    feature
+        .validate(level, |other| proposed.get(other).copied())
+        .map_err(InvalidUpdate::Level)
 }
 
 /// Eligible leader replicas need a `min.insync.replicas` that is the same on all nodes (KIP-966):

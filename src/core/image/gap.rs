@@ -34,6 +34,14 @@ pub struct Gap {
     age_ms: i64,
 }
 
+/// The id after a gap would leave too few offsets or epochs for the quorum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the new offset {offset} or epoch {epoch} is too high: check the clock")]
+pub struct GapTooLarge {
+    pub offset: Offset,
+    pub epoch: Epoch,
+}
+
 impl Gap {
     pub fn between(written: Timestamp, now: Timestamp) -> Self {
         let written = written.max(ORIGIN);
@@ -62,15 +70,11 @@ impl Gap {
     }
 
     /// The id of the new snapshot.
-    pub fn after(self, last: OffsetAndEpoch) -> Result<OffsetAndEpoch, String> {
-        let (offset, epoch) = (
-            Offset(self.offset(last.offset.0)),
-            Epoch(self.epoch(last.epoch.0)),
-        );
+    pub fn after(self, last: OffsetAndEpoch) -> Result<OffsetAndEpoch, GapTooLarge> {
+        let offset = Offset(self.offset(last.offset.0));
+        let epoch = Epoch(self.epoch(last.epoch.0));
         if epoch > Epoch::FAR || offset.0 > i64::MAX / 2 {
-            return Err(format!(
-                "the new offset {offset} or epoch {epoch} is too high: check the clock"
-            ));
+            return Err(GapTooLarge { offset, epoch });
         }
         Ok(OffsetAndEpoch { offset, epoch })
     }

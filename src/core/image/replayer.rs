@@ -6,8 +6,8 @@
 use std::fmt;
 
 use super::{Image, ReplayFault};
-use crate::records::Record;
 use crate::records::batch::{Batch, RawRecord};
+use crate::records::{DecodeError, Record};
 use crate::types::features::{METADATA_VERSION, MetadataVersion};
 use crate::types::{Offset, Timestamp};
 
@@ -37,7 +37,7 @@ pub struct BadRecord {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cause {
     /// This release cannot decode the bytes.
-    Unreadable(String),
+    Unreadable(DecodeError),
     /// The record does not fit the image.
     Invalid(ReplayFault),
     /// See [`Admission::Reject`].
@@ -72,11 +72,14 @@ impl fmt::Display for BadRecord {
     }
 }
 
+impl std::error::Error for BadRecord {}
+
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Unreadable(why) | Self::Rejected(why) => f.write_str(why),
+            Self::Unreadable(error) => error.fmt(f),
             Self::Invalid(fault) => fault.fmt(f),
+            Self::Rejected(why) => f.write_str(why),
         }
     }
 }
@@ -237,7 +240,7 @@ impl Replayer {
     /// [`Self::record`] with a visitor, for a record or the reason why it could not be decoded.
     pub fn visit(
         &mut self,
-        decoded: Result<&Record, &String>,
+        decoded: Result<&Record, &DecodeError>,
         offset: Offset,
         visitor: &mut impl Visitor,
     ) -> Result<(), BadRecord> {

@@ -24,7 +24,7 @@ pub use controller::{
 };
 pub use resources::{CLIENT_METRICS_KEYS, GROUP_KEYS, TOPIC_KEYS};
 pub use row::{Harm, Key, Kind, Minimum, Mode, Reach, Reader, Rule};
-pub use value::{Value, split_list, trim};
+pub use value::{Value, ValueError, split_list, trim};
 
 /// Resource type TOPIC.
 pub const TOPIC: i8 = 2;

@@ -2,30 +2,40 @@
 
 use regex::Regex;
 
+/// Why a pattern is invalid. The message has one line, and follows the name of a config.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PatternError {
+    #[error("must be a regular expression, but at character {column}: {reason}")]
+    Syntax { column: usize, reason: String },
+    /// The error has no position, for example because the pattern is too large.
+    #[error("must be a regular expression: {reason}")]
+    Compile { reason: String },
+}
+
 /// Compiles a regular expression that must match a text from start to end.
-///
-/// # Errors
-/// Why it is invalid, on one line: the rule of a finding.
-pub fn whole(pattern: &str) -> Result<Regex, String> {
+pub fn whole(pattern: &str) -> Result<Regex, PatternError> {
     // Parsed without the anchors first, so that the position in an error is that in the pattern.
-    let (position, reason) = match regex_syntax::parse(pattern) {
-        Ok(_) => {
-            return Regex::new(&format!("^(?:{pattern})$")).map_err(|error| {
-                let error = error.to_string();
-                let reason = error.lines().last().unwrap_or_default();
-                format!("must be a regular expression: {reason}")
-            });
+    regex_syntax::parse(pattern).map_err(|error| syntax_error(&error))?;
+
+    Regex::new(&format!("^(?:{pattern})$")).map_err(|error| {
+        // The regex crate has only text here, and draws the pattern above the reason.
+        let drawing = error.to_string();
+        let reason = drawing.lines().last().unwrap_or_default().to_owned();
+        PatternError::Compile { reason }
+    })
+}
+
+fn syntax_error(error: &regex_syntax::Error) -> PatternError {
+    let (span, reason) = match error {
+        regex_syntax::Error::Parse(error) => (error.span(), error.kind().to_string()),
+        regex_syntax::Error::Translate(error) => (error.span(), error.kind().to_string()),
+        _ => {
+            let reason = error.to_string();
+            return PatternError::Compile { reason };
         }
-        Err(regex_syntax::Error::Parse(error)) => (error.span().start, error.kind().to_string()),
-        Err(regex_syntax::Error::Translate(error)) => {
-            (error.span().start, error.kind().to_string())
-        }
-        Err(error) => return Err(format!("must be a regular expression: {error}")),
     };
-    let column = position.column;
-    Err(format!(
-        "must be a regular expression, but at character {column}: {reason}"
-    ))
+    let column = span.start.column;
+    PatternError::Syntax { column, reason }
 }
 
 #[cfg(test)]
@@ -47,7 +57,7 @@ mod tests {
             ("(?x)ab # c", "expression: error: unclosed group"),
             ("[a-z]{1000}{1000}{10}", "size limit of 10485760 bytes."),
         ] {
-            let rule = whole(pattern).unwrap_err();
+            let rule = whole(pattern).unwrap_err().to_string();
             assert!(rule.ends_with(words), "{pattern}: {rule}");
             assert!(!rule.contains('\n'), "{pattern}: {rule}");
         }

@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::types::quote;
+
 /// Rules for new topics. Without rules, all are allowed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CreateTopicRules {
@@ -39,29 +41,36 @@ pub struct Range {
     max: Option<f64>,
 }
 
+/// Why a text is not a [`Range`]. The message follows the name of a config.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RangeError {
+    #[error("must be min..max, min.. or ..max")]
+    NoSeparator,
+    #[error("has {}, which is no number", quote(.0))]
+    NotANumber(String),
+    #[error("must have a number on at least one side of ..")]
+    Unbounded,
+    #[error("has a minimum above its maximum")]
+    Reversed,
+}
+
 impl Range {
     /// Reads `min..max`, `min..` or `..max`.
-    ///
-    /// # Errors
-    /// The violated rule, such as "must be min..max".
-    pub fn parse(text: &str) -> Result<Self, String> {
-        let Some((min, max)) = text.split_once("..") else {
-            return Err("must be min..max, min.. or ..max".to_owned());
-        };
-        let number = |text: &str| match text.trim() {
+    pub fn parse(text: &str) -> Result<Self, RangeError> {
+        let (min, max) = text.split_once("..").ok_or(RangeError::NoSeparator)?;
+        let bound = |text: &str| match text.trim() {
             "" => Ok(None),
             text => number(text)
                 .map(Some)
-                .ok_or_else(|| format!("has {}, which is no number", crate::types::quote(text))),
+                .ok_or_else(|| RangeError::NotANumber(text.to_owned())),
         };
-        let (min, max) = (number(min)?, number(max)?);
-        if min.is_none() && max.is_none() {
-            return Err("must have a number on at least one side of ..".to_owned());
-        }
-        if let (Some(min), Some(max)) = (min, max)
-            && min > max
-        {
-            return Err("has a minimum above its maximum".to_owned());
+        let min = bound(min)?;
+        let max = bound(max)?;
+
+        match (min, max) {
+            (None, None) => return Err(RangeError::Unbounded),
+            (Some(min), Some(max)) if min > max => return Err(RangeError::Reversed),
+            _ => {}
         }
         Ok(Self {
             text: text.to_owned(),

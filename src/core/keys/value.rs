@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::row::{Key, Kind, Rule};
+use crate::types::{ApiError, ErrorCode};
 
 /// A value that has the type of its key.
 #[derive(Clone, Debug, PartialEq)]
@@ -33,13 +34,34 @@ impl fmt::Display for Value {
     }
 }
 
+/// Why a text is not a valid value of a config: Kafka's messages for `INVALID_CONFIG`.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ValueError {
+    #[error("Invalid value {value} for configuration {key}: {rule}")]
+    Invalid {
+        key: &'static str,
+        /// The value, or the invalid entry of a list.
+        value: String,
+        /// The violated rule, in the words of Java's validator.
+        rule: String,
+    },
+    #[error("Configuration '{key}' values must not be empty.")]
+    EmptyEntry { key: &'static str },
+}
+
+impl From<ValueError> for ApiError {
+    fn from(error: ValueError) -> Self {
+        Self::new(ErrorCode::InvalidConfig, error.to_string())
+    }
+}
+
 impl Key {
     /// Reads a text as a valid value of the key.
-    ///
-    /// # Errors
-    /// Kafka's message for `INVALID_CONFIG`.
-    pub fn read(&self, text: &str) -> Result<Value, String> {
-        let mut value = parse(self.kind, text).map_err(|reason| self.invalid(text, &reason))?;
+    pub fn read(&self, text: &str) -> Result<Value, ValueError> {
+        let Some(mut value) = parse(self.kind, text) else {
+            return Err(self.invalid(text, &type_rule(self.kind)));
+        };
+
         if let Value::List(entries) = &mut value {
             self.check_entries(entries)?;
         }
@@ -51,10 +73,10 @@ impl Key {
 
     /// Checks the entries of a list one by one, as Kafka reports the first error, and removes
     /// duplicates.
-    fn check_entries(&self, entries: &mut Vec<String>) -> Result<(), String> {
+    fn check_entries(&self, entries: &mut Vec<String>) -> Result<(), ValueError> {
         let name = self.name;
         if self.rule == Rule::ThrottledReplicas {
-            if entries.iter().all(|it| is_replica(it)) || entries.concat() == "*" {
+            if entries.iter().all(|entry| is_replica(entry)) || entries.concat() == "*" {
                 return Ok(());
             }
             let reason = format!(
@@ -67,7 +89,7 @@ impl Key {
         entries.retain(|entry| seen.insert(entry.clone()));
         for entry in entries {
             if entry.is_empty() {
-                return Err(format!("Configuration '{name}' values must not be empty."));
+                return Err(ValueError::EmptyEntry { key: name });
             }
             if let Rule::OneOf(allowed) | Rule::SomeOf(allowed) = self.rule
                 && let Some(reason) = not_one_of(entry, allowed)
@@ -91,7 +113,7 @@ impl Key {
     /// The value of the key where it is not set.
     #[must_use]
     pub fn default_value(&self) -> Option<Value> {
-        self.default.and_then(|text| parse(self.kind, text).ok())
+        self.default.and_then(|text| parse(self.kind, text))
     }
 
     /// The value of a checked configuration, in which an invalid text counts as not set.
@@ -101,9 +123,12 @@ impl Key {
         value.or_else(|| self.default_value())
     }
 
-    fn invalid(&self, shown: &str, reason: &str) -> String {
-        let name = self.name;
-        format!("Invalid value {shown} for configuration {name}: {reason}")
+    fn invalid(&self, value: &str, rule: &str) -> ValueError {
+        ValueError::Invalid {
+            key: self.name,
+            value: value.to_owned(),
+            rule: rule.to_owned(),
+        }
     }
 
     /// What a valid value is: the end of a sentence with "must be".
@@ -225,12 +250,12 @@ pub fn split_list(text: &str) -> Vec<String> {
         .collect()
 }
 
-fn parse(kind: Kind, text: &str) -> Result<Value, String> {
+fn parse(kind: Kind, text: &str) -> Option<Value> {
     let trimmed = trim(text);
-    let value = match kind {
+    match kind {
         Kind::Boolean if trimmed.eq_ignore_ascii_case("true") => Some(Value::Boolean(true)),
         Kind::Boolean if trimmed.eq_ignore_ascii_case("false") => Some(Value::Boolean(false)),
-        Kind::Boolean => return Err("Expected value to be either true or false".to_owned()),
+        Kind::Boolean => None,
         Kind::Short | Kind::Int | Kind::Long => {
             let (least, most) = kind.range().unwrap_or_default();
             let number = trimmed.parse::<i64>().ok();
@@ -240,9 +265,16 @@ fn parse(kind: Kind, text: &str) -> Result<Value, String> {
         Kind::Double => parse_double(trimmed).map(Value::Double),
         Kind::List => Some(Value::List(split_list(text))),
         Kind::String | Kind::Class | Kind::Password => Some(Value::Text(trimmed.to_owned())),
-    };
-    let name = || format!("{kind:?}").to_uppercase();
-    value.ok_or_else(|| format!("Not a number of type {}", name()))
+    }
+}
+
+/// Java's message for a text that [`parse`] rejects.
+fn type_rule(kind: Kind) -> String {
+    if kind == Kind::Boolean {
+        return "Expected value to be either true or false".to_owned();
+    }
+    let type_name = format!("{kind:?}").to_uppercase();
+    format!("Not a number of type {type_name}")
 }
 
 /// Like Java's `Double.parseDouble`: `NaN` and `Infinity` only in this spelling, and a letter of

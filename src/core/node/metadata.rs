@@ -10,6 +10,7 @@ use super::status::Status;
 use super::status::counters::Counters;
 use crate::controller::{Settings, View};
 use crate::image::Image;
+use crate::image::replayer::BadRecord;
 use crate::raft::{FetchResponse, Raft, RaftError};
 use crate::records::Record;
 use crate::records::batch::Batch;
@@ -123,7 +124,7 @@ impl Metadata {
     }
 
     /// Replays a record of this leader on the working image.
-    pub(super) fn replay_own(&mut self, record: &Record, offset: Offset) -> Result<(), String> {
+    pub(super) fn replay_own(&mut self, record: &Record, offset: Offset) -> Result<(), BadRecord> {
         self.elected
             .add(Elected::by(record, offset, self.working.image()));
         self.working.replay_record(record, offset)

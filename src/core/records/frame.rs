@@ -5,6 +5,7 @@
 use serde_json::{Value, json};
 
 use super::audit::Audit;
+use super::batch::BatchFault;
 use super::comparison::Comparison;
 use super::fault::RecordFault;
 use super::metadata::Record;
@@ -25,6 +26,20 @@ pub struct VersionedRecord {
     pub record: Record,
 }
 
+/// Why a metadata record of a batch cannot be read.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DecodeError {
+    /// The bytes around the record's value are invalid.
+    #[error(transparent)]
+    Batch(#[from] BatchFault),
+    /// The value is invalid, or is from a later release.
+    #[error(transparent)]
+    Record(#[from] RecordFault),
+    /// A snapshot has a record, with this name, that begins, ends or aborts a transaction.
+    #[error("{0} is invalid in a snapshot, which has only complete transactions")]
+    TransactionInSnapshot(&'static str),
+}
+
 impl Record {
     /// The record with a version.
     #[must_use]
@@ -41,31 +56,31 @@ impl super::batch::Batch {
     /// the records are the last item.
     pub fn metadata_records(
         &self,
-    ) -> impl Iterator<Item = (Offset, Result<VersionedRecord, String>)> {
+    ) -> impl Iterator<Item = (Offset, Result<VersionedRecord, DecodeError>)> {
         let records = self.numbered_records();
-        records.map(|(offset, raw)| (offset, raw.and_then(|it| it.decode())))
+        records.map(|(offset, raw)| (offset, raw.and_then(|raw| raw.decode())))
     }
 
     /// [`Self::metadata_records`] before they are decoded.
     pub fn numbered_records(
         &self,
-    ) -> impl Iterator<Item = (Offset, Result<super::batch::RawRecord, String>)> {
+    ) -> impl Iterator<Item = (Offset, Result<super::batch::RawRecord, DecodeError>)> {
         let (mut next, last) = (self.base_offset(), self.last_offset());
         self.records().map(move |raw| match raw {
             Ok(raw) => {
                 next = raw.offset.next();
                 (raw.offset, Ok(raw))
             }
-            Err(fault) => (next.min(last), Err(fault.to_string())),
+            Err(fault) => (next.min(last), Err(fault.into())),
         })
     }
 }
 
 impl super::batch::RawRecord {
     /// This metadata record, or why it cannot be read.
-    pub fn decode(&self) -> Result<VersionedRecord, String> {
+    pub fn decode(&self) -> Result<VersionedRecord, DecodeError> {
         let value = self.value.as_deref().unwrap_or_default();
-        VersionedRecord::decode(value).map_err(|fault| fault.to_string())
+        VersionedRecord::decode(value).map_err(DecodeError::Record)
     }
 
     /// The name of the type of this metadata record, without decoding the record.

@@ -21,7 +21,7 @@ pub mod wire;
 
 pub use control::ControlRecord;
 pub use fault::RecordFault;
-pub use frame::VersionedRecord;
+pub use frame::{DecodeError, VersionedRecord};
 pub use metadata::*;
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ mod others;
 
 use std::fmt;
 
-pub use self::others::{FEATURES, Feature, FeatureLevel, supported_features};
+pub use self::others::{FEATURES, Feature, FeatureLevel, FeatureLevelError, supported_features};
 
 /// The feature that selects which records, and which versions of them, are written.
 pub const METADATA_VERSION: &str = "metadata.version";
@@ -131,9 +131,8 @@ impl MetadataVersion {
     /// (`4.4-IV2`). Text after the second dot is ignored.
     ///
     /// # Errors
-    /// Java's message, if the level does not exist, or if it is not ready for production and
-    /// `unstable` is false.
-    pub fn from_version_string(text: &str, unstable: bool) -> Result<Self, String> {
+    /// If the level does not exist, or if it is not ready for production and `unstable` is false.
+    pub fn from_version_string(text: &str, unstable: bool) -> Result<Self, UnknownVersion> {
         let mut parts: Vec<&str> = text.split('.').collect();
         while parts.last().is_some_and(|part| part.is_empty()) {
             parts.pop();
@@ -142,22 +141,20 @@ impl MetadataVersion {
             [first, second, _, ..] => format!("{first}.{second}"),
             _ => text.to_owned(),
         };
+
+        let latest = if unstable {
+            Self::LATEST_TESTING
+        } else {
+            Self::LATEST_PRODUCTION
+        };
         Self::all()
             .filter(|level| unstable || level.is_production())
             .rfind(|level| {
                 level.name() == wanted || (level.is_production() && level.release() == wanted)
             })
-            .ok_or_else(|| {
-                let last = if unstable {
-                    Self::LATEST_TESTING
-                } else {
-                    Self::LATEST_PRODUCTION
-                };
-                let names = (Self::MINIMUM.0..=last.0).map(|level| Self(level).name());
-                format!(
-                    "Unknown metadata.version '{text}'. Supported metadata.version are: {}",
-                    names.collect::<Vec<_>>().join(", ")
-                )
+            .ok_or_else(|| UnknownVersion {
+                text: text.to_owned(),
+                latest,
             })
     }
 
@@ -332,6 +329,47 @@ impl fmt::Display for MetadataVersion {
     }
 }
 
+/// A text that names no supported `metadata.version`. The message is Java's.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "Unknown metadata.version '{text}'. Supported metadata.version are: {}",
+    names_up_to(*.latest)
+)]
+pub struct UnknownVersion {
+    pub text: String,
+    /// The highest level that would have been accepted.
+    pub latest: MetadataVersion,
+}
+
+/// A `metadata.version` above the highest one that this controller supports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UnsupportedVersion {
+    pub level: i16,
+    pub max: i16,
+}
+
+impl fmt::Display for UnsupportedVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { level, max } = *self;
+        write!(
+            f,
+            "{METADATA_VERSION} is {level}, but this controller supports at most {max}"
+        )?;
+        if MetadataVersion::from_level(level).is_some() {
+            f.write_str(" without unstable.feature.versions.enable=true")?;
+        }
+        Ok(())
+    }
+}
+
+impl std::error::Error for UnsupportedVersion {}
+
+fn names_up_to(latest: MetadataVersion) -> String {
+    let levels = MetadataVersion::all().filter(|level| *level <= latest);
+    let names: Vec<_> = levels.map(MetadataVersion::name).collect();
+    names.join(", ")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -349,7 +387,7 @@ mod tests {
         for text in [
             "", ".", "4", "4.4.", "4.5", "4.5-IV0", "3.3-IV2", "3.2", "4.4-iv2",
         ] {
-            let error = level(text).unwrap_err();
+            let error = level(text).unwrap_err().to_string();
             assert!(
                 error.starts_with(&format!(
                     "Unknown metadata.version '{text}'. Supported metadata.version are: 3.3-IV3, \
@@ -365,7 +403,8 @@ mod tests {
         let level = |text: &str| MetadataVersion::from_version_string(text, true);
         assert_eq!(level("4.5-IV0"), Ok(MetadataVersion(34)));
         assert_eq!(level("4.4"), Ok(MetadataVersion(33)));
-        assert!(level("4.5").unwrap_err().ends_with("4.4-IV2, 4.5-IV0"));
+        let message = level("4.5").unwrap_err().to_string();
+        assert!(message.ends_with("4.4-IV2, 4.5-IV0"));
     }
 
     #[test]

@@ -340,8 +340,7 @@ fn check_values(
             if name.is_empty() {
                 return Err(request("Default topic resources are not allowed."));
             }
-            topic_names::check(name)
-                .map_err(|message| ApiError::new(ErrorCode::InvalidTopicException, message))?;
+            topic_names::check(name)?;
             topic::validate(view.image, view.settings, before, after)
         }
         configs::BROKER if name.is_empty() => Ok(()),

@@ -39,7 +39,7 @@ pub(super) fn validate(name: &str, own: &BTreeMap<String, String>) -> Result<(),
         let Some(text) = own.get(key.name) else {
             continue;
         };
-        match key.read(text).map_err(invalid)? {
+        match key.read(text)? {
             Value::Number(number) => interval = Some(number),
             Value::List(entries) if key.name == "match" => patterns = entries,
             _ => {}

@@ -168,8 +168,7 @@ impl Describer<'_> {
     }
 
     fn topic(&self, name: &str, wanted: RequestedKeys<'_>) -> Result<Vec<Entry>, ApiError> {
-        topic_names::check(name)
-            .map_err(|message| ApiError::new(ErrorCode::InvalidTopicException, message))?;
+        topic_names::check(name)?;
         if self.image.topic_by_name(name).is_none() {
             // As in Java, without a message.
             return Err(ApiError::new(ErrorCode::UnknownTopicOrPartition, ""));

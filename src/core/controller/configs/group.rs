@@ -63,17 +63,20 @@ pub(super) fn validate(
 ) -> Result<(), ApiError> {
     let has_numbers = metadata_version(image).level() >= NUMBERS_SINCE;
     check(settings, own, has_numbers)
-        .map_err(|message| ApiError::new(ErrorCode::InvalidConfig, message))
+}
+
+fn invalid(message: impl Into<String>) -> ApiError {
+    ApiError::new(ErrorCode::InvalidConfig, message)
 }
 
 fn check(
     settings: &Settings,
     own: &BTreeMap<String, String>,
     has_numbers: bool,
-) -> Result<(), String> {
+) -> Result<(), ApiError> {
     let is_known = |name: &str| GROUP_KEYS.iter().any(|key| key.name == name);
     if let Some(name) = unknown_key(own, is_known) {
-        return Err(format!("Unknown group config name: {name}"));
+        return Err(invalid(format!("Unknown group config name: {name}")));
     }
     let tags = own.get("streams.rack.aware.assignment.tags");
     let mut tags: Vec<String> = tags.map(|text| split_list(text)).unwrap_or_default();
@@ -81,9 +84,9 @@ fn check(
     tags.sort_unstable();
     tags.dedup();
     if tags.len() != tag_count {
-        return Err(
-            "streams.rack.aware.assignment.tags must not contain duplicate tag keys.".into(),
-        );
+        return Err(invalid(
+            "streams.rack.aware.assignment.tags must not contain duplicate tag keys.",
+        ));
     }
     let mut values = BTreeMap::new();
     for key in GROUP_KEYS {
@@ -101,9 +104,9 @@ fn check(
         check_session(settings, &values, kind)?;
     }
     match values.get("errors.deadletterqueue.topic.name") {
-        Some(Value::Text(name)) if name.starts_with("__") => {
-            Err("errors.deadletterqueue.topic.name: DLQ topic name must not start with '__'".into())
-        }
+        Some(Value::Text(name)) if name.starts_with("__") => Err(invalid(
+            "errors.deadletterqueue.topic.name: DLQ topic name must not start with '__'",
+        )),
         _ => Ok(()),
     }
 }
@@ -113,7 +116,7 @@ fn check_bounds(
     name: &str,
     value: i64,
     has_numbers: bool,
-) -> Result<(), String> {
+) -> Result<(), ApiError> {
     let bound = |end| bound(name, end).map(|key| (key.name, number(settings, key)));
     let (min, max) = (bound("min"), bound("max"));
     let is_below = min.is_some_and(|(_, min)| value < min);
@@ -122,20 +125,25 @@ fn check_bounds(
         return Ok(());
     }
     if let (true, Some((_, min)), Some((_, max))) = (has_numbers, min, max) {
-        return Err(format!(
+        return Err(invalid(format!(
             "{name} must be in the range {min} to {max} inclusive."
-        ));
+        )));
     }
-    let (words, broken) = match is_below {
-        true => ("greater", min),
-        false => ("less", max),
+
+    let (words, broken) = if is_below {
+        ("greater", min)
+    } else {
+        ("less", max)
     };
     let (key, limit) = broken.unwrap_or_default();
-    let limit = match has_numbers {
-        true => limit.to_string(),
-        false => key.to_owned(),
+    let limit = if has_numbers {
+        limit.to_string()
+    } else {
+        key.to_owned()
     };
-    Err(format!("{name} must be {words} than or equal to {limit}"))
+    Err(invalid(format!(
+        "{name} must be {words} than or equal to {limit}"
+    )))
 }
 
 /// The short name for an entry of `group.streams.assignors` that is Kafka's own class.
@@ -143,22 +151,28 @@ fn assignor_name(entry: &str) -> &str {
     if entry == STICKY_CLASS { STICKY } else { entry }
 }
 
-fn check_assignor(settings: &Settings, values: &BTreeMap<&str, Value>) -> Result<(), String> {
+fn check_assignor(settings: &Settings, values: &BTreeMap<&str, Value>) -> Result<(), ApiError> {
     let Some(Value::Text(name)) = values.get("streams.assignor.name") else {
         return Ok(());
     };
     let registered = settings.static_configs.get("group.streams.assignors");
     let registered = split_list(registered.map_or(STICKY, String::as_str));
-    let registered: Vec<&str> = registered.iter().map(|it| assignor_name(it)).collect();
+    let registered: Vec<&str> = registered
+        .iter()
+        .map(|entry| assignor_name(entry))
+        .collect();
     // Every other entry is a Java class, whose name only the class itself knows.
-    if registered.iter().any(|it| it == name || *it != STICKY) {
+    if registered
+        .iter()
+        .any(|entry| entry == name || *entry != STICKY)
+    {
         return Ok(());
     }
-    Err(format!(
+    Err(invalid(format!(
         "streams.assignor.name '{name}' is not a registered task assignor. Registered assignors \
          are: [{}].",
         registered.join(", ")
-    ))
+    )))
 }
 
 /// A session must be longer than the interval of heartbeats.
@@ -166,7 +180,7 @@ fn check_session(
     settings: &Settings,
     values: &BTreeMap<&str, Value>,
     kind: &str,
-) -> Result<(), String> {
+) -> Result<(), ApiError> {
     let session = format!("{kind}.session.timeout.ms");
     let heartbeat = format!("{kind}.heartbeat.interval.ms");
     if !values.contains_key(session.as_str()) && !values.contains_key(heartbeat.as_str()) {
@@ -179,7 +193,9 @@ fn check_session(
     if value(&session) > value(&heartbeat) {
         return Ok(());
     }
-    Err(format!("{session} must be greater than {heartbeat}"))
+    Err(invalid(format!(
+        "{session} must be greater than {heartbeat}"
+    )))
 }
 
 #[cfg(test)]
@@ -197,7 +213,7 @@ mod tests {
     fn error(file: &[(&str, &str)], own: &[(&str, &str)]) -> Option<String> {
         let mut settings = settings();
         settings.static_configs = map(file);
-        check(&settings, &map(own), true).err()
+        check(&settings, &map(own), true).err()?.message
     }
 
     #[test]
@@ -270,7 +286,7 @@ mod tests {
             ),
         ] {
             let message = check(&settings(), &map(&[(key, value)]), false);
-            assert_eq!(message, Err(format!("{key} must be {bound}")));
+            assert_eq!(message, Err(invalid(format!("{key} must be {bound}"))));
         }
     }
 

@@ -5,7 +5,7 @@
 use regex::Regex;
 
 use crate::image::ConfigResource;
-use crate::keys::pattern::whole;
+use crate::keys::pattern::{PatternError, whole};
 use crate::keys::policy::{AlterConfigRules, CreateTopicRules};
 use crate::types::{ApiError, ErrorCode};
 
@@ -25,7 +25,7 @@ impl Policies {
     pub fn new(
         create_topic: CreateTopicRules,
         alter_config: AlterConfigRules,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, PatternError> {
         let pattern = create_topic.name_pattern.as_ref();
         let name = pattern.map(|pattern| whole(pattern)).transpose()?;
         Ok(Self {

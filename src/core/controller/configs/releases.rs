@@ -41,7 +41,10 @@ pub fn why_unreadable(image: &Image, name: &str, value: &str) -> Option<String> 
     let is_free = key.kind == Kind::List && matches!(key.rule, Rule::Any | Rule::NotEmpty);
     // A broker resolves the variables of its providers first.
     let is_checked = key.mode != Mode::ReadOnly && !is_free && !value.contains("${");
-    key.read(value).err().filter(|_| is_checked)
+    if !is_checked {
+        return None;
+    }
+    key.read(value).err().map(|error| error.to_string())
 }
 
 /// Whether a request can set a value again that the metadata has had.

@@ -8,7 +8,7 @@ use super::releases::{has_only_kafka_3, is_too_new};
 use super::unknown::unknown_key;
 use crate::controller::settings::Settings;
 use crate::image::{ConfigMap, ConfigResource, Image};
-use crate::keys::{self as keys, Key, TOPIC, TOPIC_KEYS, Value, former, trim};
+use crate::keys::{self as keys, Key, TOPIC, TOPIC_KEYS, Value, ValueError, former, trim};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
 /// The source of a value.
@@ -57,7 +57,7 @@ impl Effective {
     ///
     /// # Errors
     /// The topic sets an invalid value.
-    pub(super) fn used(&self) -> Result<Option<Value>, String> {
+    pub(super) fn used(&self) -> Result<Option<Value>, ValueError> {
         let Some(text) = &self.value else {
             return Ok(None);
         };
@@ -271,7 +271,6 @@ pub(super) fn validate(
     before: Option<&ConfigMap>,
     own: &BTreeMap<String, String>,
 ) -> Result<(), ApiError> {
-    let invalid = |message: String| ApiError::new(ErrorCode::InvalidConfig, message);
     let former = |name: &str| keys::find_former(TOPIC, name).filter(|_| has_only_kafka_3(image));
     let is_known = |name: &str| {
         let key = keys::find_in(TOPIC, name).or_else(|| former(name));
@@ -285,7 +284,7 @@ pub(super) fn validate(
     let current = TOPIC_KEYS.iter().filter(|it| former(it.name).is_none());
     for key in current.chain(own.keys().filter_map(|name| former(name))) {
         let text = own.get(key.name).map(String::as_str);
-        let value = layers.effective(key, text).used().map_err(invalid)?;
+        let value = layers.effective(key, text).used()?;
         values.extend(value.map(|value| (key.name, value)));
     }
     let was_remote = before
@@ -295,8 +294,11 @@ pub(super) fn validate(
         .static_configs
         .get(keys::REMOTE_STORAGE)
         .is_some_and(|value| trim(value).eq_ignore_ascii_case("true"));
-    let typed = Typed(&values);
-    typed.check(was_remote, system_enabled).map_err(invalid)
+    Typed(&values).check(was_remote, system_enabled)
+}
+
+fn invalid(message: impl Into<String>) -> ApiError {
+    ApiError::new(ErrorCode::InvalidConfig, message)
 }
 
 /// The effective values of all keys.
@@ -314,52 +316,49 @@ impl Typed<'_> {
         self.0.get(name) == Some(&Value::Boolean(true))
     }
 
-    fn check(&self, was_remote: bool, system_enabled: bool) -> Result<(), String> {
+    fn check(&self, was_remote: bool, system_enabled: bool) -> Result<(), ApiError> {
         let min = self.number("min.compaction.lag.ms");
         let max = self.number("max.compaction.lag.ms");
         if min > max {
-            return Err(format!(
+            return Err(invalid(format!(
                 "conflict topic config setting min.compaction.lag.ms ({min}) > \
                  max.compaction.lag.ms ({max})"
-            ));
+            )));
         }
         if self.flag("remote.storage.enable") {
             return self.check_remote(system_enabled);
         }
         if was_remote && !self.flag("remote.log.delete.on.disable") {
-            return Err(
+            return Err(invalid(
                 "It is invalid to disable remote storage without deleting remote data. If \
                  you want to keep the remote data and turn to read only, please set \
                  `remote.storage.enable=true,remote.log.copy.disable=true`. If you want to \
                  disable remote storage and delete all remote data, please set \
-                 `remote.storage.enable=false,remote.log.delete.on.disable=true`."
-                    .into(),
-            );
+                 `remote.storage.enable=false,remote.log.delete.on.disable=true`.",
+            ));
         }
         Ok(())
     }
 
     /// The rules of tiered storage (KIP-405).
-    fn check_remote(&self, system_enabled: bool) -> Result<(), String> {
+    fn check_remote(&self, system_enabled: bool) -> Result<(), ApiError> {
         if !system_enabled {
             // The response is Java's, which points to the wrong file.
             tracing::info!("This controller's file lacks remote.log.storage.system.enable=true");
-            return Err(
+            return Err(invalid(
                 "Tiered Storage functionality is disabled in the broker. Topic cannot be \
-                 configured with remote log storage."
-                    .into(),
-            );
+                 configured with remote log storage.",
+            ));
         }
         let deletes = matches!(
             self.0.get("cleanup.policy"),
             Some(Value::List(policies)) if policies.is_empty() || *policies == ["delete"]
         );
         if !deletes {
-            return Err(
+            return Err(invalid(
                 "Remote log storage only supports topics with cleanup.policy=delete or \
-                 cleanup.policy being an empty list."
-                    .into(),
-            );
+                 cleanup.policy being an empty list.",
+            ));
         }
         // Every negative size is "no limit", but only the time -1.
         let bytes = self.number("retention.bytes");
@@ -376,52 +375,52 @@ impl Typed<'_> {
     }
 
     /// Local retention must not exceed total retention; -2 stands for the same value.
-    fn check_local(&self, local: &str, total: &str, limited: bool) -> Result<(), String> {
+    fn check_local(&self, local: &str, total: &str, limited: bool) -> Result<(), ApiError> {
         let kept = self.number(local);
         let limit = self.number(total);
         if !limited || kept == -2 {
             return Ok(());
         }
         if kept == -1 {
-            return Err(format!(
+            return Err(invalid(format!(
                 "Invalid value {kept} for configuration {local}: Value must not be -1 as {total} \
                  value is set as {limit}."
-            ));
+            )));
         }
         if kept > limit {
-            return Err(format!(
+            return Err(invalid(format!(
                 "Invalid value {kept} for configuration {local}: Value must not be more than \
                  {total} property value: {limit}"
-            ));
+            )));
         }
         Ok(())
     }
 
     /// Data must be copied before it is deleted locally.
-    fn check_lag(&self, lag: &str, local: &str, total: i64) -> Result<(), String> {
+    fn check_lag(&self, lag: &str, local: &str, total: i64) -> Result<(), ApiError> {
         let kept = match self.number(local) {
             -2 => total,
             kept => kept,
         };
         let waits = self.number(lag);
         if waits > 0 && kept >= 0 && waits > kept {
-            return Err(format!(
+            return Err(invalid(format!(
                 "Invalid value {waits} for configuration {lag}: Value must not exceed {local} \
                  (effective value: {kept})"
-            ));
+            )));
         }
         Ok(())
     }
 
-    fn check_copy_disabled(&self, local: &str, total: &str) -> Result<(), String> {
+    fn check_copy_disabled(&self, local: &str, total: &str) -> Result<(), ApiError> {
         let kept = self.number(local);
         if kept == -2 || kept == self.number(total) {
             return Ok(());
         }
-        Err(format!(
+        Err(invalid(format!(
             "When `remote.log.copy.disable` is set to true, the `{local}` and `{total}` must be \
              set to the identical value because there will be no more logs copied to the remote \
              storage."
-        ))
+        )))
     }
 }

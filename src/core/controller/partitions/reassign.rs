@@ -156,8 +156,7 @@ fn alter<'a>(
         None => cancel(change.election(config.election), partition, config)?,
         Some(replicas) => {
             let replicas: Vec<i32> = replicas.iter().map(|id| id.0).collect();
-            check_assignment(rules.image, &replicas, None)
-                .map_err(|message| ApiError::new(ErrorCode::InvalidReplicaAssignment, message))?;
+            check_assignment(rules.image, &replicas, None)?;
             if !any_factor {
                 check_factor(old, replicas.len())?;
             }

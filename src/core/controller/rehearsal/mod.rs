@@ -26,7 +26,7 @@ use super::brokers::sessions::Sessions;
 use super::dispatch::decide;
 use super::{Context, Reply, Settings, SoftState, View};
 use crate::image::Image;
-use crate::image::replayer::{OnFault, Replayer};
+use crate::image::replayer::{BadRecord, OnFault, Replayer};
 use crate::records::batch::Batch;
 use crate::records::control::ControlRecord;
 use crate::records::rescue::Rescue;
@@ -93,7 +93,7 @@ impl Rehearsal {
     ///
     /// # Errors
     /// A record that cannot be read or applied.
-    pub fn apply(&mut self, batch: &Batch) -> Result<(), String> {
+    pub fn apply(&mut self, batch: &Batch) -> Result<(), BadRecord> {
         if let Some(open) = &mut self.open {
             open.has_paused |= batch.base_offset().0 - self.batch_start.0 < STEP_MIN as i64;
         }
@@ -113,17 +113,14 @@ impl Rehearsal {
         for (offset, decoded) in batch.metadata_records() {
             match decoded {
                 Ok(record) => self.add((offset, record))?,
-                Err(why) => {
-                    let replayed = self.replayer.visit(Err(&why), offset, &mut ());
-                    replayed.map_err(|bad| bad.to_string())?;
-                }
+                Err(error) => self.replayer.visit(Err(&error), offset, &mut ())?,
             }
         }
         Ok(())
     }
 
     /// Ends the log, or the part of one leader, whose last decision may be cut short.
-    pub fn finish(&mut self) -> Result<(), String> {
+    pub fn finish(&mut self) -> Result<(), BadRecord> {
         if self.open.take().is_some_and(|it| !it.expected.is_empty()) {
             self.report.skip(causes::CUT_SHORT);
         }
@@ -132,7 +129,7 @@ impl Rehearsal {
     }
 
     /// No further record of the decisions so far can follow.
-    fn flush_all(&mut self, is_whole: bool) -> Result<(), String> {
+    fn flush_all(&mut self, is_whole: bool) -> Result<(), BadRecord> {
         self.flush(is_whole)?;
         for (_, (cause, (offset, own))) in self.owed.drain(..) {
             (self.report).compare(self.replayer.image(), &cause, offset, None, Ok(Some(&own)));
@@ -140,7 +137,7 @@ impl Rehearsal {
         Ok(())
     }
 
-    fn add(&mut self, next: Written) -> Result<(), String> {
+    fn add(&mut self, next: Written) -> Result<(), BadRecord> {
         let record = &next.1.record;
         if Rescue::of(record).is_some_and(|rescue| !rescue.is_proven()) {
             self.report.unproven.insert(next.0.next());
@@ -178,9 +175,8 @@ impl Rehearsal {
         Ok(())
     }
 
-    fn replay(&mut self, (offset, it): &Written) -> Result<(), String> {
-        let replayed = self.replayer.record(&it.record, *offset);
-        replayed.map_err(|bad| bad.to_string())
+    fn replay(&mut self, (offset, written): &Written) -> Result<(), BadRecord> {
+        self.replayer.record(&written.record, *offset)
     }
 
     /// What this controller writes for the request.
@@ -210,7 +206,7 @@ impl Rehearsal {
     }
 
     /// Compares what is waiting. Unless it `is_whole`, its cause may be missing.
-    fn flush(&mut self, is_whole: bool) -> Result<(), String> {
+    fn flush(&mut self, is_whole: bool) -> Result<(), BadRecord> {
         let waiting = std::mem::take(&mut self.waiting);
         self.paused_at = 0;
         let is_changes = waiting.first().is_some_and(|it| change_of(&it.1).is_some());
@@ -280,7 +276,7 @@ impl Rehearsal {
     }
 
     /// Returns the waiting changes that can be of this decision, and compares the earlier ones.
-    fn take_changes_of(&mut self, cause: Cause) -> Result<Vec<Written>, String> {
+    fn take_changes_of(&mut self, cause: Cause) -> Result<Vec<Written>, BadRecord> {
         // The changes of one decision have different partitions, and none keeps the broker in sync.
         let mut seen = IndexSet::new();
         let own = self.waiting.iter().rev().map_while(|it| change_of(&it.1));
@@ -303,7 +299,7 @@ impl Rehearsal {
         self.flush(true).map(|()| changes)
     }
 
-    fn broker_changed(&mut self, cause: Cause, marker: Written) -> Result<(), String> {
+    fn broker_changed(&mut self, cause: Cause, marker: Written) -> Result<(), BadRecord> {
         let changes = self.take_changes_of(cause)?;
         let first = changes.first().unwrap_or(&marker).0;
         let mut best: Option<(_, Decided, IndexMap<Key, VersionedRecord>)> = None;

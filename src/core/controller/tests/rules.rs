@@ -158,7 +158,9 @@ fn bad_value_is_refused_with_its_key_and_changes_nothing() {
         (keys::CRASH_DETECTION, "off"),
         ("kraftd.protected.topic", "t"),
     ] {
-        assert!(keys::find(key).is_none_or(|it| it.read(value).unwrap_err().contains(key)));
+        assert!(
+            keys::find(key).is_none_or(|it| it.read(value).unwrap_err().to_string().contains(key))
+        );
         let config = AlterableConfig::default()
             .with_name(text(key))
             .with_value(Some(text(value)));

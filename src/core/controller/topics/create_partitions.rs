@@ -161,12 +161,9 @@ fn create(
             let partitions = assignments.map(|(index, assignment)| {
                 new_partitions::assign(view.image, index, &assignment.broker_ids, Some(factor))
             });
-            partitions
-                .collect::<Result<_, _>>()
-                .map_err(|message| ApiError::new(ErrorCode::InvalidReplicaAssignment, message))?
+            partitions.collect::<Result<_, _>>()?
         }
-        None => place(view, soft, topic, additional, factor)
-            .map_err(|message| ApiError::new(ErrorCode::InvalidReplicationFactor, message))?,
+        None => place(view, soft, topic, additional, factor)?,
     };
     limits.add(topic.name(), partitions.iter().map(|it| &it.replicas[..]))?;
     let partitions = (known..).zip(partitions);
@@ -180,8 +177,11 @@ fn place(
     topic: TopicRef<'_>,
     additional: usize,
     factor: usize,
-) -> Result<Vec<NewPartition>, String> {
-    let placed = new_partitions::place(view, soft, Some(topic), additional, factor)?;
-    placed
-        .ok_or_else(|| format!("Unable to replicate the partition {factor} time(s): {ALL_FENCED}"))
+) -> Result<Vec<NewPartition>, ApiError> {
+    let message = match new_partitions::place(view, soft, Some(topic), additional, factor) {
+        Ok(Some(partitions)) => return Ok(partitions),
+        Err(error) => error.to_string(),
+        Ok(None) => format!("Unable to replicate the partition {factor} time(s): {ALL_FENCED}"),
+    };
+    Err(ApiError::new(ErrorCode::InvalidReplicationFactor, message))
 }

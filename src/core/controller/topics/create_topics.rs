@@ -2,13 +2,14 @@
 //! Each topic succeeds or fails on its own.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
 use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse, TopicName};
 
 use super::mutation_quota::{self, Meter};
-use super::new_partitions::{self, ALL_FENCED, NewPartition};
+use super::new_partitions::{self, ALL_FENCED, AssignmentError, NewPartition};
 use super::protection::Limits;
 use super::{leftovers, topic_names};
 use crate::controller::configs::incremental::{self, Operation};
@@ -218,7 +219,7 @@ fn check_name(view: &View<'_>, name: &str) -> Result<(), ApiError> {
             "Topic '{name}' collides with existing topic: {other}"
         )));
     }
-    topic_names::check(name).map_err(invalid)
+    topic_names::check(name)
 }
 
 /// The configurations of the topic; as in Java, the last value of a key counts.
@@ -289,18 +290,17 @@ fn automatic(
         -1 => view.settings.default_replication_factor,
         factor => factor,
     };
-    let failed = |reason: String| {
+    let failed = |reason: &dyn fmt::Display| {
         ApiError::new(
             ErrorCode::InvalidReplicationFactor,
             format!("Unable to replicate the partition {factor} time(s): {reason}"),
         )
     };
-    let (count, replicas) = (
-        count.try_into().unwrap_or(0),
-        factor.try_into().unwrap_or(0),
-    );
-    let placed = new_partitions::place(view, soft, None, count, replicas).map_err(failed)?;
-    placed.ok_or_else(|| failed(ALL_FENCED.to_owned()))
+    let count = count.try_into().unwrap_or(0);
+    let replicas = factor.try_into().unwrap_or(0);
+    new_partitions::place(view, soft, None, count, replicas)
+        .map_err(|error| failed(&error))?
+        .ok_or_else(|| failed(&ALL_FENCED))
 }
 
 /// Partitions with a manual assignment, in order of their indexes.
@@ -317,23 +317,20 @@ fn manual(view: &View<'_>, topic: &CreatableTopic) -> Result<Vec<NewPartition>, 
     if topic.num_partitions != -1 {
         return Err(invalid("numPartitions"));
     }
-    let partitions = manual_partitions(view, &topic.assignments)
-        .map_err(|message| ApiError::new(ErrorCode::InvalidReplicaAssignment, message))?;
+    let partitions = manual_partitions(view, &topic.assignments)?;
     Ok(partitions.into_values().collect())
 }
 
 fn manual_partitions(
     view: &View<'_>,
     assignments: &[CreatableReplicaAssignment],
-) -> Result<BTreeMap<i32, NewPartition>, String> {
+) -> Result<BTreeMap<i32, NewPartition>, AssignmentError> {
     let mut partitions = BTreeMap::new();
     let mut expected = None;
     for assignment in assignments {
         let index = assignment.partition_index;
         if partitions.contains_key(&index) {
-            return Err(format!(
-                "Found multiple manual partition assignments for partition {index}"
-            ));
+            return Err(AssignmentError::DuplicatePartition { partition: index });
         }
         let brokers = &assignment.broker_ids;
         let partition = new_partitions::assign(view.image, index, brokers, expected)?;
@@ -341,7 +338,7 @@ fn manual_partitions(
         partitions.insert(index, partition);
     }
     if !partitions.keys().copied().eq(0..partitions.len() as i32) {
-        return Err("partitions should be a consecutive 0-based integer sequence".into());
+        return Err(AssignmentError::NotConsecutive);
     }
     Ok(partitions)
 }

@@ -3,14 +3,52 @@
 use kafka_protocol::messages::BrokerId;
 
 use super::growth::Growth;
-use super::placement::{self, UsableBroker};
+use super::placement::{self, PlacementError, UsableBroker};
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::rules::Rules;
 use crate::controller::safeguards::SafeguardPolicy;
 use crate::controller::{SoftState, View};
 use crate::image::{Broker, Image, TopicRef};
 use crate::records::{PartitionRecord, Record, VersionedRecord};
-use crate::types::{NodeId, Uuid};
+use crate::types::{ApiError, ErrorCode, NodeId, Uuid};
+
+/// Why a manual assignment is invalid: Kafka's messages for `INVALID_REPLICA_ASSIGNMENT`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(in crate::controller) enum AssignmentError {
+    #[error("The manual partition assignment includes an empty replica list.")]
+    NoReplicas,
+    #[error(
+        "The manual partition assignment includes broker {0}, but no such broker is registered."
+    )]
+    UnknownBroker(i32),
+    #[error(
+        "The manual partition assignment includes broker {0}, but all its log directories are \
+         cordoned."
+    )]
+    CordonedBroker(i32),
+    #[error("The manual partition assignment includes the broker {0} more than once.")]
+    DuplicateBroker(i32),
+    #[error(
+        "The manual partition assignment includes a partition with {found} replica(s), but this \
+         is not consistent with previous partitions, which have {expected} replica(s)."
+    )]
+    InconsistentReplicaCount { found: usize, expected: usize },
+    #[error(
+        "All brokers specified in the manual partition assignment for partition {partition} are \
+         fenced or in controlled shutdown."
+    )]
+    NoActiveBroker { partition: i32 },
+    #[error("Found multiple manual partition assignments for partition {partition}")]
+    DuplicatePartition { partition: i32 },
+    #[error("partitions should be a consecutive 0-based integer sequence")]
+    NotConsecutive,
+}
+
+impl From<AssignmentError> for ApiError {
+    fn from(error: AssignmentError) -> Self {
+        Self::new(ErrorCode::InvalidReplicaAssignment, error.to_string())
+    }
+}
 
 /// The replicas of a new partition.
 #[derive(Clone, Debug)]
@@ -72,16 +110,13 @@ pub(super) const ALL_FENCED: &str = "All brokers are currently fenced or in cont
 /// Places partitions on the brokers that are not shutting down and have a directory for new
 /// replicas. Returns `None` if a partition would have no active broker. `topic` has the existing
 /// partitions, if there are any.
-///
-/// # Errors
-/// The message for `INVALID_REPLICATION_FACTOR`.
 pub(in crate::controller) fn place(
     view: &View<'_>,
     soft: &mut SoftState,
     topic: Option<TopicRef<'_>>,
     partitions: usize,
     replicas: usize,
-) -> Result<Option<Vec<NewPartition>>, String> {
+) -> Result<Option<Vec<NewPartition>>, PlacementError> {
     let image = view.image;
     let stopping = Vec::from_iter(soft.brokers.stopping());
     let mut usable = Vec::with_capacity(image.brokers().len());
@@ -125,67 +160,49 @@ fn growth<'a>(rules: Rules<'_>, topic: TopicRef<'a>, usable: &[UsableBroker<'a>]
 
 /// A partition with a manual assignment. `expected` is the number of replicas of previous
 /// partitions.
-///
-/// # Errors
-/// The message for `INVALID_REPLICA_ASSIGNMENT`.
 pub(super) fn assign(
     image: &Image,
     index: i32,
     brokers: &[BrokerId],
     expected: Option<usize>,
-) -> Result<NewPartition, String> {
+) -> Result<NewPartition, AssignmentError> {
     let replicas: Vec<i32> = brokers.iter().map(|id| id.0).collect();
     check_assignment(image, &replicas, expected)?;
-    NewPartition::new(image, replicas).ok_or_else(|| {
-        format!(
-            "All brokers specified in the manual partition assignment for partition {index} are \
-             fenced or in controlled shutdown."
-        )
-    })
+    NewPartition::new(image, replicas).ok_or(AssignmentError::NoActiveBroker { partition: index })
 }
 
 /// Checks a manual assignment. `expected` is the number of replicas of previous partitions.
-///
-/// # Errors
-/// The message for `INVALID_REPLICA_ASSIGNMENT`.
 pub(in crate::controller) fn check_assignment(
     image: &Image,
     replicas: &[i32],
     expected: Option<usize>,
-) -> Result<(), String> {
+) -> Result<(), AssignmentError> {
     if replicas.is_empty() {
-        return Err("The manual partition assignment includes an empty replica list.".into());
+        return Err(AssignmentError::NoReplicas);
     }
+
     let mut sorted = replicas.to_vec();
     sorted.sort_unstable();
     let mut previous = None;
     for id in sorted {
-        let broker = image.broker(NodeId(id)).filter(|it| is_valid(it.id));
-        let Some(broker) = broker else {
-            return Err(format!(
-                "The manual partition assignment includes broker {id}, but no such broker is \
-                 registered."
-            ));
+        let broker = image.broker(NodeId(id));
+        let Some(broker) = broker.filter(|broker| is_valid(broker.id)) else {
+            return Err(AssignmentError::UnknownBroker(id));
         };
         if !broker.has_uncordoned_dir() {
-            return Err(format!(
-                "The manual partition assignment includes broker {id}, but all its log \
-                 directories are cordoned."
-            ));
+            return Err(AssignmentError::CordonedBroker(id));
         }
         if previous == Some(id) {
-            return Err(format!(
-                "The manual partition assignment includes the broker {id} more than once."
-            ));
+            return Err(AssignmentError::DuplicateBroker(id));
         }
         previous = Some(id);
     }
+
+    let found = replicas.len();
     match expected {
-        Some(count) if count != replicas.len() => Err(format!(
-            "The manual partition assignment includes a partition with {} replica(s), but this \
-             is not consistent with previous partitions, which have {count} replica(s).",
-            replicas.len()
-        )),
+        Some(expected) if expected != found => {
+            Err(AssignmentError::InconsistentReplicaCount { found, expected })
+        }
         _ => Ok(()),
     }
 }

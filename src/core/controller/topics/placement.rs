@@ -24,35 +24,45 @@ pub(crate) struct UsableBroker<'a> {
     pub fenced: bool,
 }
 
+/// Why new partitions cannot be placed: Kafka's messages for `INVALID_REPLICATION_FACTOR`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum PlacementError {
+    #[error("Invalid replication factor 0: the replication factor must be positive.")]
+    NoReplicas,
+    #[error("All brokers are currently fenced, or have all their log directories cordoned.")]
+    NoUnfencedBroker,
+    #[error(
+        "The target replication factor of {replicas} cannot be reached because only {brokers} \
+         broker(s) are registered or some brokers have all their log directories cordoned."
+    )]
+    TooFewBrokers { replicas: usize, brokers: usize },
+}
+
 /// The replicas of `partitions` new partitions, the preferred leader first.
 ///
 /// # Errors
-/// The message for `INVALID_REPLICATION_FACTOR` when `replicas` is not positive, no broker is
-/// unfenced, or there are fewer brokers than replicas.
+/// If `replicas` is 0, no broker is unfenced, or there are fewer brokers than replicas.
 pub(crate) fn place(
     rng: &mut SplitMix,
     brokers: &[UsableBroker<'_>],
     partitions: usize,
     replicas: usize,
-) -> Result<Vec<Vec<i32>>, String> {
+) -> Result<Vec<Vec<i32>>, PlacementError> {
     if replicas == 0 {
-        return Err(format!(
-            "Invalid replication factor {replicas}: the replication factor must be positive."
-        ));
+        return Err(PlacementError::NoReplicas);
     }
+
     let mut racks = Racks::new(rng, brokers);
     if racks.unfenced_count == 0 {
-        return Err(
-            "All brokers are currently fenced, or have all their log directories cordoned.".into(),
-        );
+        return Err(PlacementError::NoUnfencedBroker);
     }
     if replicas > brokers.len() {
-        return Err(format!(
-            "The target replication factor of {replicas} cannot be reached because only {} \
-             broker(s) are registered or some brokers have all their log directories cordoned.",
-            brokers.len()
-        ));
+        return Err(PlacementError::TooFewBrokers {
+            replicas,
+            brokers: brokers.len(),
+        });
     }
+
     Ok((0..partitions).map(|_| racks.next(rng, replicas)).collect())
 }
 
@@ -285,7 +295,7 @@ mod tests {
             (place(rng, &two, 1, 3), "only 2 broker(s) are registered"),
         ];
         for (result, part) in cases {
-            let message = result.unwrap_err();
+            let message = result.unwrap_err().to_string();
             assert!(message.contains(part), "{message}");
         }
     }

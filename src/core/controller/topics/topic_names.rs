@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use crate::types::topic_name::{LENGTH_MAX, is_legal};
+use crate::types::{ApiError, ErrorCode};
 
 /// Characters of an invalid name that the error message repeats.
 const SHOWN_LENGTH_MAX: usize = 1_000;
@@ -23,8 +24,8 @@ fn cut(name: &str, length: usize) -> Cow<'_, str> {
 /// Checks a topic's name: 1 to 249 ASCII letters, digits, `.`, `_` and `-`, and not `.` or `..`.
 ///
 /// # Errors
-/// The message for `INVALID_TOPIC_EXCEPTION`.
-pub(in crate::controller) fn check(name: &str) -> Result<(), String> {
+/// `INVALID_TOPIC_EXCEPTION` with Kafka's message.
+pub(in crate::controller) fn check(name: &str) -> Result<(), ApiError> {
     let too_long = name.encode_utf16().nth(LENGTH_MAX).is_some();
     let name = cut(name, SHOWN_LENGTH_MAX);
     let reason = if name.is_empty() {
@@ -43,7 +44,9 @@ pub(in crate::controller) fn check(name: &str) -> Result<(), String> {
     } else {
         return Ok(());
     };
-    Err(format!("Topic name is invalid: {reason}"))
+
+    let message = format!("Topic name is invalid: {reason}");
+    Err(ApiError::new(ErrorCode::InvalidTopicException, message))
 }
 
 #[cfg(test)]
@@ -52,7 +55,7 @@ mod tests {
 
     #[test]
     fn error_for_a_huge_name_shows_only_its_beginning() {
-        let message = check(&"n".repeat(3 << 20)).unwrap_err();
+        let message = check(&"n".repeat(3 << 20)).unwrap_err().message.unwrap();
         assert!(message.len() < 1_200 && message.contains("nnn..."));
     }
 

@@ -104,7 +104,8 @@ fn key_is_found_after_the_prefixes_of_listener_and_mechanism() {
 }
 
 fn error(kind: Kind, rule: Rule, text: &str) -> Option<String> {
-    unset("k", kind).rule(rule).read(text).err()
+    let error = unset("k", kind).rule(rule).read(text).err()?;
+    Some(error.to_string())
 }
 
 #[test]

@@ -34,7 +34,7 @@ impl Node {
         let bootstrap = self.activation.bootstrap();
         let (records, atomic) = match controller::activation::records(&view, bootstrap) {
             Ok(activation) => activation,
-            Err(reason) => return self.halt(reason, None, effects),
+            Err(error) => return self.halt(error.to_string(), None, effects),
         };
         let needs_gap = report_gap(self.metadata.working(), self.raft.leads_unproven());
         if !self.write_activation(now, records, atomic, effects) {

@@ -5,12 +5,13 @@ use super::batching::{EncodedRecords, OpenBatch};
 use super::deferred::Deferred;
 use super::forks::{Fork, Forks};
 use crate::controller::Reply;
+use crate::image::replayer::BadRecord;
 use crate::node::interface::Effect;
 use crate::node::load::replayer::NodeImage;
 use crate::node::metadata::Metadata;
 use crate::raft::Proposal;
-use crate::records::VersionedRecord;
 use crate::records::batch::BatchBuilder;
+use crate::records::{DecodeError, VersionedRecord};
 use crate::types::statistics::Series;
 use crate::types::{ApiError, Epoch, Instant, Now, Offset, Ticket};
 
@@ -118,7 +119,7 @@ impl Writer {
         features_end: Offset,
         log_end: Offset,
         metadata: &mut Metadata,
-    ) -> Result<(), String> {
+    ) -> Result<(), UndoError> {
         let Some(open) = self.open_batch.take() else {
             return Ok(());
         };
@@ -190,13 +191,22 @@ impl Writer {
     }
 }
 
+/// Why the records before a rejected decision cannot be replayed again, which is a bug.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum UndoError {
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
+    #[error(transparent)]
+    Replay(#[from] BadRecord),
+}
+
 /// The records of a batch from `first` to `begin`, replayed on `state`; `None` if there are none.
 fn rebuild_until(
     first: Offset,
     begin: Offset,
     open: OpenBatch,
     state: &mut NodeImage,
-) -> Result<Option<OpenBatch>, String> {
+) -> Result<Option<OpenBatch>, UndoError> {
     let since = open.since;
     if begin <= first {
         return Ok(None);
@@ -204,12 +214,12 @@ fn rebuild_until(
     let batch = open.builder.build();
     let mut builder = BatchBuilder::data(first, batch.epoch(), since.wall);
     for record in batch.records() {
-        let record = record.map_err(|fault| fault.to_string())?;
+        let record = record.map_err(DecodeError::Batch)?;
         if record.offset >= begin {
             break;
         }
         let value = record.value.unwrap_or_default();
-        let decoded = VersionedRecord::decode(&value).map_err(|fault| fault.to_string())?;
+        let decoded = VersionedRecord::decode(&value).map_err(DecodeError::Record)?;
         state.replay_record(&decoded.record, record.offset)?;
         builder.push(None, Some(&value));
     }

@@ -10,6 +10,7 @@ use crate::node::core::Node;
 use crate::node::disk::{ReadRange, Reading};
 use crate::node::interface::Effect;
 use crate::node::metadata::Stop;
+use crate::types::features::UnsupportedVersion;
 use crate::types::{Epoch, Now, Offset, OffsetAndEpoch};
 
 /// Limit of one read of the log for the replay.
@@ -19,13 +20,17 @@ impl Node {
     /// Checks the first image, and the bootstrap records while the log is empty.
     ///
     /// # Errors
-    /// Why this controller must not start.
-    pub fn check_first_image(&self) -> Result<(), String> {
+    /// This controller must not start with their `metadata.version`.
+    pub fn check_first_image(&self) -> Result<(), UnsupportedVersion> {
         let policy = self.metadata.working().policy();
         policy.check_image(self.metadata.working().image())?;
-        let is_new = self.raft.log_end() == Offset::ZERO;
-        let mut bootstrap = self.activation.bootstrap().iter().filter(|_| is_new);
-        bootstrap.try_for_each(|it| policy.check_record(&it.record))
+
+        if self.raft.log_end() == Offset::ZERO {
+            for bootstrap in self.activation.bootstrap() {
+                policy.check_record(&bootstrap.record)?;
+            }
+        }
+        Ok(())
     }
 
     /// The disk has read the next batches for the check at the start.

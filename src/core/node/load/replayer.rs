@@ -1,11 +1,11 @@
 //! What a node adds to a replay: its limit of features, their epoch, and the elections.
 
-use crate::image::replayer::{Admission, Incomplete, OnFault, Replayer, Visitor};
+use crate::image::replayer::{Admission, BadRecord, Incomplete, OnFault, Replayer, Visitor};
 use crate::image::{Features, Image};
 use crate::node::elections::Elected;
 use crate::records::Record;
 use crate::records::batch::Batch;
-use crate::types::features::{METADATA_VERSION, MetadataVersion};
+use crate::types::features::{METADATA_VERSION, UnsupportedVersion};
 use crate::types::{Offset, Timestamp};
 
 /// Which records a node accepts.
@@ -19,30 +19,22 @@ pub(in crate::node) enum Policy {
 
 impl Policy {
     /// Rejects a level that the image knows but this controller does not support.
-    fn check_level(self, name: &str, level: i16) -> Result<(), String> {
+    fn check_level(self, name: &str, level: i16) -> Result<(), UnsupportedVersion> {
         match self {
             Self::Strict {
                 metadata_version_max: max,
-            } if name == METADATA_VERSION && level > max => {
-                let advice = match MetadataVersion::from_level(level) {
-                    Some(_) => " without unstable.feature.versions.enable=true",
-                    None => "",
-                };
-                Err(format!(
-                    "{name} is {level}, but this controller supports at most {max}{advice}"
-                ))
-            }
+            } if name == METADATA_VERSION && level > max => Err(UnsupportedVersion { level, max }),
             _ => Ok(()),
         }
     }
 
-    pub(in crate::node) fn check_image(self, image: &Image) -> Result<(), String> {
+    pub(in crate::node) fn check_image(self, image: &Image) -> Result<(), UnsupportedVersion> {
         self.check_level(METADATA_VERSION, image.features().level(METADATA_VERSION))
     }
 
-    pub(super) fn check_record(self, record: &Record) -> Result<(), String> {
+    pub(super) fn check_record(self, record: &Record) -> Result<(), UnsupportedVersion> {
         match record {
-            Record::FeatureLevel(it) => self.check_level(&it.name, it.feature_level),
+            Record::FeatureLevel(feature) => self.check_level(&feature.name, feature.feature_level),
             _ => Ok(()),
         }
     }
@@ -111,15 +103,14 @@ impl NodeImage {
         self.replayer.incomplete()
     }
 
-    /// Replays a record of this leader. The error is a message with the type and the offset.
+    /// Replays a record of this leader.
     pub(in crate::node) fn replay_record(
         &mut self,
         record: &Record,
         offset: Offset,
-    ) -> Result<(), String> {
+    ) -> Result<(), BadRecord> {
         let mut watch = Watch::new(self.policy, &mut self.features_end, None);
-        let replayed = self.replayer.visit(Ok(record), offset, &mut watch);
-        replayed.map_err(|bad| bad.to_string())
+        self.replayer.visit(Ok(record), offset, &mut watch)
     }
 
     /// The records from `begin` on are one decision: if it changed the features, they have its end.
@@ -202,7 +193,7 @@ impl Visitor for Watch<'_> {
         self.features = may_change_features.then(|| image.settled().features().clone());
         match self.policy.check_record(record) {
             Ok(()) => Admission::Replay,
-            Err(why) => Admission::Reject(why),
+            Err(error) => Admission::Reject(error.to_string()),
         }
     }
 

@@ -63,6 +63,7 @@ fn snapshot_above_the_supported_level_is_rejected() {
         own.node
             .check_first_image()
             .unwrap_err()
+            .to_string()
             .contains("at most 32")
     );
     let mut follower = Bench::observing(Vec::new(), 9);

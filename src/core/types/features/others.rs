@@ -6,6 +6,29 @@ use super::{
     V4_2_IV0, V4_2_IV1, V4_4_IV0,
 };
 
+/// Why a feature cannot have a level. The messages are those of Java's tools.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FeatureLevelError {
+    #[error("No feature:{feature} with feature level {level}")]
+    UnknownLevel { feature: &'static str, level: i16 },
+    #[error(
+        "{feature} could not be set to {level} because it depends on metadata.version={} ({})",
+        MetadataVersion::MINIMUM.0,
+        MetadataVersion::MINIMUM
+    )]
+    MetadataVersionTooLow { feature: &'static str, level: i16 },
+    #[error(
+        "{feature} could not be set to {level} because it depends on {dependency} level \
+         {required_level}"
+    )]
+    UnmetDependency {
+        feature: &'static str,
+        level: i16,
+        dependency: &'static str,
+        required_level: i16,
+    },
+}
+
 /// One level of a feature other than `metadata.version`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FeatureLevel {
@@ -110,29 +133,29 @@ impl Feature {
     /// Checks that the `finalized` levels of other features satisfy the dependencies of `level`.
     ///
     /// # Errors
-    /// The message of Java's tools.
+    /// If the level does not exist, or the first dependency that is not satisfied.
     pub fn validate(
         &self,
         level: i16,
         finalized: impl Fn(&str) -> Option<i16>,
-    ) -> Result<(), String> {
-        let name = self.name;
-        let row = self
-            .at(level)
-            .ok_or_else(|| format!("No feature:{name} with feature level {level}"))?;
-        let lowest = MetadataVersion::MINIMUM;
-        if level >= 1 && finalized(METADATA_VERSION).is_none_or(|found| found < lowest.0) {
-            return Err(format!(
-                "{name} could not be set to {level} because it depends on metadata.version={} \
-                 ({lowest})",
-                lowest.0
-            ));
+    ) -> Result<(), FeatureLevelError> {
+        let feature = self.name;
+        let Some(row) = self.at(level) else {
+            return Err(FeatureLevelError::UnknownLevel { feature, level });
+        };
+
+        let is_below = |name, required| finalized(name).is_none_or(|found| found < required);
+        if level >= 1 && is_below(METADATA_VERSION, MetadataVersion::MINIMUM.0) {
+            return Err(FeatureLevelError::MetadataVersionTooLow { feature, level });
         }
-        for (needed, at) in row.dependencies {
-            if finalized(needed).is_none_or(|found| found < *at) {
-                return Err(format!(
-                    "{name} could not be set to {level} because it depends on {needed} level {at}"
-                ));
+        for &(dependency, required_level) in row.dependencies {
+            if is_below(dependency, required_level) {
+                return Err(FeatureLevelError::UnmetDependency {
+                    feature,
+                    level,
+                    dependency,
+                    required_level,
+                });
             }
         }
         Ok(())
@@ -183,17 +206,17 @@ mod tests {
         assert_eq!(validate(0, None), Ok(()));
         assert_eq!(validate(1, Some(23)), Ok(()));
         assert_eq!(
-            validate(1, Some(22)).unwrap_err(),
+            validate(1, Some(22)).unwrap_err().to_string(),
             "eligible.leader.replicas.version could not be set to 1 because it depends on \
              metadata.version level 23"
         );
         assert_eq!(
-            validate(1, None).unwrap_err(),
+            validate(1, None).unwrap_err().to_string(),
             "eligible.leader.replicas.version could not be set to 1 because it depends on \
              metadata.version=7 (3.3-IV3)"
         );
         assert_eq!(
-            validate(2, Some(33)).unwrap_err(),
+            validate(2, Some(33)).unwrap_err().to_string(),
             "No feature:eligible.leader.replicas.version with feature level 2"
         );
     }

@@ -387,7 +387,9 @@ fn broker_with_negative_id_gets_no_replicas() {
         let placed = world.rule(|view, soft| place(view, soft, None, 4, 1).unwrap().unwrap());
         assert!(placed.iter().all(|it| it.replicas == [1]), "{placed:?}");
     }
-    let rejected = check_assignment(&image, &[1, -1], None).unwrap_err();
+    let rejected = check_assignment(&image, &[1, -1], None)
+        .unwrap_err()
+        .to_string();
     assert!(
         rejected.contains("broker -1, but no such broker"),
         "{rejected}"

@@ -11,12 +11,26 @@ pub(crate) enum Block {
     V6(u128, u128),
 }
 
+/// Why a host pattern is not a CIDR block. The messages are Java's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum CidrError<'a> {
+    #[error("Could not parse [{0}]")]
+    Malformed(&'a str),
+    #[error("Value [{number}] not in range [0,{most}]")]
+    OutOfRange { number: u32, most: u32 },
+    #[error("Could not parse [{0}] - missing prefix length")]
+    MissingPrefixLength(&'a str),
+    #[error("Could not parse [{0}] - invalid prefix length")]
+    InvalidPrefixLength(&'a str),
+    #[error("Could not parse [{0}] - prefix length must be between 0 and 128")]
+    PrefixLengthOutOfRange(&'a str),
+    #[error("Could not parse [{0}] - not an IPv6 address")]
+    Ipv4Mapped(&'a str),
+}
+
 impl Block {
     /// Parses a host pattern with a slash.
-    ///
-    /// # Errors
-    /// Java's error message.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, CidrError<'_>> {
         if text.contains(':') {
             Self::parse_v6(text)
         } else {
@@ -24,12 +38,13 @@ impl Block {
         }
     }
 
-    fn parse_v4(text: &str) -> Result<Self, String> {
-        let unread = || format!("Could not parse [{text}]");
-        let (address, length) = text.split_once('/').ok_or_else(unread)?;
+    fn parse_v4(text: &str) -> Result<Self, CidrError<'_>> {
+        let malformed = CidrError::Malformed(text);
+        let (address, length) = text.split_once('/').ok_or(malformed)?;
         let numbers: Option<Vec<u32>> = address.split('.').map(|part| digits(part, 3)).collect();
-        let numbers: [u32; 4] = numbers.and_then(|n| n.try_into().ok()).ok_or_else(unread)?;
-        let length = digits(length, 2).ok_or_else(unread)?;
+        let numbers: [u32; 4] = numbers.ok_or(malformed)?.try_into().or(Err(malformed))?;
+        let length = digits(length, 2).ok_or(malformed)?;
+
         let mut network = 0;
         for number in numbers {
             network = network << 8 | in_range(number, 255)?;
@@ -40,20 +55,20 @@ impl Block {
         Ok(Self::V4(network & mask, mask))
     }
 
-    fn parse_v6(text: &str) -> Result<Self, String> {
-        let unread = |why: &str| format!("Could not parse [{text}]{why}");
+    fn parse_v6(text: &str) -> Result<Self, CidrError<'_>> {
         let (address, length) = text
             .split_once('/')
-            .ok_or_else(|| unread(" - missing prefix length"))?;
+            .ok_or(CidrError::MissingPrefixLength(text))?;
         let length: i32 = length
             .parse()
-            .map_err(|_| unread(" - invalid prefix length"))?;
-        let length = u32::try_from(length).ok().filter(|length| *length <= 128);
-        let length = length.ok_or_else(|| unread(" - prefix length must be between 0 and 128"))?;
-        let unread = |why: &str| format!("Could not parse [{address}]{why}");
-        let network = v6(address).ok_or_else(|| unread(""))?;
+            .map_err(|_| CidrError::InvalidPrefixLength(text))?;
+        let Ok(length @ 0..=128) = u32::try_from(length) else {
+            return Err(CidrError::PrefixLengthOutOfRange(text));
+        };
+
+        let network = v6(address).ok_or(CidrError::Malformed(address))?;
         if network.to_ipv4_mapped().is_some() {
-            return Err(unread(" - not an IPv6 address"));
+            return Err(CidrError::Ipv4Mapped(address));
         }
         let mask = u128::MAX.checked_shl(128 - length).unwrap_or(0);
         Ok(Self::V6(network.to_bits() & mask, mask))
@@ -77,9 +92,9 @@ fn digits(text: &str, most: usize) -> Option<u32> {
     fits.then(|| text.parse().ok())?
 }
 
-fn in_range(number: u32, most: u32) -> Result<u32, String> {
+fn in_range(number: u32, most: u32) -> Result<u32, CidrError<'static>> {
     if number > most {
-        return Err(format!("Value [{number}] not in range [0,{most}]"));
+        return Err(CidrError::OutOfRange { number, most });
     }
     Ok(number)
 }

@@ -471,7 +471,8 @@ mod tests {
                     count[usize::from(ours)] += 1;
                 }
                 ["block", block, wrong] => {
-                    let ours = Block::parse(block).err().unwrap_or_default();
+                    let error = Block::parse(block).err();
+                    let ours = error.map(|error| error.to_string()).unwrap_or_default();
                     assert_eq!(ours, wrong, "{block}");
                 }
                 ["within", block, address, within] => {
