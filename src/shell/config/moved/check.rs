@@ -3,15 +3,12 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use kraftd_core::types::NodeId;
-
 use super::derive::Derived;
+use super::error::MoveError;
 use super::file::NodeFile;
-use super::names::LISTENERS;
+use super::names::{HTTP, LISTENERS};
 use crate::config::providers::Environment;
-use crate::config::{Config, Finding, Purpose, Severity, assemble};
-
-const HTTP: &str = "kraftd.http.listener";
+use crate::config::{Config, Finding, FindingKind, Purpose, Severity, assemble};
 
 /// What this machine can say about a file without errors.
 pub enum Checked {
@@ -70,6 +67,8 @@ fn missing_files(derived: &Derived<'_>) -> Vec<Finding> {
         paths.filter(|(key, path)| base.get(key) != Some(path) && !Path::new(path).exists());
     Vec::from_iter(missing.map(|(key, path)| Finding {
         severity: Severity::Error,
+        kind: FindingKind::Tls,
+        origin: None,
         key: key.to_owned(),
         value: Some(path.to_owned()),
         rule: "is a controller's file, and does not exist".to_owned(),
@@ -81,39 +80,44 @@ fn missing_files(derived: &Derived<'_>) -> Vec<Finding> {
 ///
 /// # Errors
 /// The first two that do.
-pub fn check_apart(all: &[Derived<'_>]) -> Result<(), String> {
+pub fn check_apart(all: &[Derived<'_>]) -> Result<(), MoveError> {
     for voter in all.iter().filter(|node| node.file.is_controller()) {
-        let (id, hosts) = (voter.id, voter.file.hosts());
-        for other in all.iter().filter(|other| other.id != id) {
-            let mut shared = other.file.hosts().into_iter();
-            if let Some(host) = shared.find(|host| hosts.contains(host))
-                && let Some(clash) = clash(id, &voter.file, &other.file)
-            {
-                return Err(format!("on {host}, nodes {id} and {} {clash}", other.id));
+        let hosts = voter.file.hosts();
+        for other in all.iter().filter(|other| other.id != voter.id) {
+            let mut other_hosts = other.file.hosts().into_iter();
+            let Some(host) = other_hosts.find(|host| hosts.contains(host)) else {
+                continue;
+            };
+
+            if let Some(dir) = shared_directory(&voter.file, &other.file) {
+                return Err(MoveError::SharedDirectory {
+                    host,
+                    voter: voter.id,
+                    other: other.id,
+                    dir,
+                });
+            }
+            if let Some(&port) = ports(&voter.file).intersection(&ports(&other.file)).next() {
+                return Err(MoveError::SharedPort {
+                    host,
+                    voter: voter.id,
+                    other: other.id,
+                    port,
+                });
             }
         }
     }
     Ok(())
 }
 
-/// A broker does not start with a foreign folder inside its log directory.
-fn clash(id: NodeId, own: &NodeFile, other: &NodeFile) -> Option<String> {
+/// Nested ones count, too: a broker does not start with a foreign folder in its log directory.
+fn shared_directory(own: &NodeFile, other: &NodeFile) -> Option<PathBuf> {
     let theirs = other.directories();
     let is_shared = |dir: &PathBuf| {
         let overlaps = |their: &PathBuf| dir.starts_with(their) || their.starts_with(dir);
         theirs.iter().any(overlaps) && !dir.to_string_lossy().contains("${")
     };
-    if let Some(dir) = own.directories().into_iter().find(is_shared) {
-        return Some(format!(
-            "would share the directory {}: name another one with --override {id}:log.dirs=PATH",
-            dir.display()
-        ));
-    }
-    let port = ports(own).intersection(&ports(other)).next().copied()?;
-    Some(format!(
-        "would both use port {port}: change it in --voters, or with --override \
-         {id}:{HTTP}=HOST:PORT"
-    ))
+    own.directories().into_iter().find(is_shared)
 }
 
 fn ports(file: &NodeFile) -> BTreeSet<u16> {

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use kraftd_core::controller::partitions::election::UNCLEAN;
 use kraftd_core::keys::{self, LISTENER_PREFIX, Reader};
 
+use super::error::{MoveError, RoleConflict};
 use super::file::NodeFile;
 use super::inherit::{inherited, listener_prefixes};
 use super::names::{AUTHORIZER, CONTROLLER_NAMES, EARLY, PROVIDERS, ROLES};
@@ -28,7 +29,7 @@ pub(super) fn combined(
     broker: &NodeFile,
     voter: &NodeFile,
     decided: &BTreeSet<&str>,
-) -> Result<NodeFile, String> {
+) -> Result<NodeFile, MoveError> {
     let mut file = broker.clone();
     file.set(ROLES, "broker,controller");
     for key in [PROTOCOL_MAP, PROVIDERS] {
@@ -40,6 +41,7 @@ pub(super) fn combined(
             &[broker.list(EARLY), voter.controller_listeners()].concat(),
         );
     }
+
     let mut conflicts = BTreeSet::from(ACCESS);
     // Only a controller reads this one, so the broker's line had no effect so far.
     conflicts.insert(UNCLEAN);
@@ -53,8 +55,9 @@ pub(super) fn combined(
             _ if [PROTOCOL_MAP, PROVIDERS].contains(&key) => {}
             // Brokers read these too. A further key can shorten their retention.
             Some(Reader::Topics | Reader::Validation) => {
-                conflicts
-                    .extend(Some(key).filter(|key| broker.effective(key) != voter.effective(key)));
+                if broker.effective(key) != voter.effective(key) {
+                    conflicts.insert(key);
+                }
             }
             _ if key == CONTROLLER_NAMES || broker.get(key).is_none() => file.inherit(key, voter),
             _ if broker.get(key) == voter.get(key) => {}
@@ -64,27 +67,21 @@ pub(super) fn combined(
     for prefix in listener_prefixes(voter) {
         secure(&mut file, broker, voter, &prefix);
     }
-    let describe = |key: &&str| {
-        let warning = if key.contains("retention") || key.contains("cleanup.policy") {
-            "; any other choice than the broker's can delete its messages"
-        } else {
-            ""
-        };
-        format!(
-            "\n  the broker has {}, and the controller has {}{warning}",
-            broker.shown(key),
-            voter.shown(key)
-        )
-    };
-    match String::from_iter(conflicts.difference(decided).map(describe)) {
-        lines if lines.is_empty() => Ok(file),
-        lines => Err(format!(
-            "{} and {} differ, but a combined node has one value for both roles. Choose it with \
-             --override KEY=VALUE, or with --unset KEY:{lines}",
-            broker.path.display(),
-            voter.path.display()
-        )),
+
+    let undecided = conflicts.difference(decided).map(|key| RoleConflict {
+        of_broker: broker.shown(key),
+        of_controller: voter.shown(key),
+        affects_retention: key.contains("retention") || key.contains("cleanup.policy"),
+    });
+    let conflicts = Vec::from_iter(undecided);
+    if conflicts.is_empty() {
+        return Ok(file);
     }
+    Err(MoveError::RoleConflicts {
+        broker: broker.path.clone(),
+        voter: voter.path.clone(),
+        conflicts,
+    })
 }
 
 /// Adds the entries whose name, the part before a colon, the broker lacks.

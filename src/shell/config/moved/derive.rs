@@ -1,11 +1,13 @@
 //! The new file of each node: its roles, its listeners and the voters.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::str::FromStr;
 
 use kraftd_core::types::NodeId;
 
 use super::combine;
+use super::error::{MoveError, OverrideError};
 use super::file::{Endpoint, NodeFile, machine};
 use super::inherit::inherited;
 use super::names::{
@@ -30,17 +32,20 @@ impl Override {
     ///
     /// # Errors
     /// The text has another form, or the key cannot change.
-    pub fn unset(name: &str) -> Result<Self, &'static str> {
-        const FORM: &str = "write KEY or ID:KEY, as in 11:log.dirs";
+    pub fn unset(name: &str) -> Result<Self, OverrideError> {
         let (node, key) = match name.split_once(':') {
-            Some((id, key)) => (Some(NodeId(id.trim().parse().or(Err(FORM))?)), key.trim()),
+            Some((id, key)) => {
+                let id = id.trim().parse().or(Err(OverrideError::MalformedKey))?;
+                (Some(NodeId(id)), key.trim())
+            }
             None => (None, name.trim()),
         };
+
         match key {
-            _ if key.is_empty() || key.contains('=') => Err(FORM),
-            ROLES | "node.id" | "broker.id" | VOTERS => Err("--voters decides this key"),
-            CONTROLLER_NAMES => Err("a move keeps the names of the listeners"),
-            "log.dir" => Err("use log.dirs"),
+            _ if key.is_empty() || key.contains('=') => Err(OverrideError::MalformedKey),
+            ROLES | "node.id" | "broker.id" | VOTERS => Err(OverrideError::SetByVoters),
+            CONTROLLER_NAMES => Err(OverrideError::ListenerNames),
+            "log.dir" => Err(OverrideError::SingularLogDir),
             _ => Ok(Self {
                 node,
                 key: key.to_owned(),
@@ -58,11 +63,10 @@ impl Override {
 }
 
 impl FromStr for Override {
-    type Err = &'static str;
+    type Err = OverrideError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let form = "write KEY=VALUE or ID:KEY=VALUE, as in 11:log.dirs=/data";
-        let (name, value) = text.split_once('=').ok_or(form)?;
+        let (name, value) = text.split_once('=').ok_or(OverrideError::MissingValue)?;
         let value = Some(value.to_owned());
         Self::unset(name).map(|unset| Self { value, ..unset })
     }
@@ -130,13 +134,15 @@ impl Derived<'_> {
 ///
 /// # Errors
 /// A file lacks what its new role needs, or two files contradict each other.
-pub fn derive<'a>(files: &'a Files, target: &Target<'_>) -> Result<Vec<Derived<'a>>, String> {
+pub fn derive<'a>(files: &'a Files, target: &Target<'_>) -> Result<Vec<Derived<'a>>, MoveError> {
     let mut named = target.overrides.iter().filter_map(|one| one.node);
     if let Some(id) = named.find(|id| !target.voters.contains_key(id)) {
-        return Err(format!("--override names node {id}, which is no new voter"));
+        return Err(MoveError::OverrideForNonVoter { id });
     }
     files.values().try_for_each(check_listeners)?;
-    let (mut derived, mut taken) = (Vec::new(), Vec::new());
+
+    let mut derived = Vec::new();
+    let mut taken = Vec::new();
     for (&id, address) in &target.voters {
         let voter = predecessor(files, id, address, &mut taken)?;
         let own = files.get(&id);
@@ -152,24 +158,23 @@ pub fn derive<'a>(files: &'a Files, target: &Target<'_>) -> Result<Vec<Derived<'
         target.list_voters(&mut file);
         (target.overrides_of(id)).for_each(|one| one.apply(&mut file));
         check_directories(id, &file, own)?;
-        let (base, voter) = (own.unwrap_or(voter), Some(voter));
         derived.push(Derived {
             id,
             file,
-            base,
-            voter,
+            base: own.unwrap_or(voter),
+            voter: Some(voter),
         });
     }
+
     for (&id, base) in files {
         if base.is_broker() && !target.voters.contains_key(&id) {
             let mut file = broker(base);
             target.list_voters(&mut file);
-            let voter = None;
             derived.push(Derived {
                 id,
                 file,
                 base,
-                voter,
+                voter: None,
             });
         }
     }
@@ -190,39 +195,34 @@ pub fn differences(files: &Files) -> Vec<String> {
     Vec::from_iter(keys.iter().map(describe))
 }
 
-fn check_directories(id: NodeId, file: &NodeFile, own: Option<&NodeFile>) -> Result<(), String> {
+fn check_directories(id: NodeId, file: &NodeFile, own: Option<&NodeFile>) -> Result<(), MoveError> {
     let directories = file.directories();
+    // A config provider can expand to an absolute path.
+    let is_relative = |dir: &PathBuf| dir.is_relative() && !dir.to_string_lossy().starts_with("${");
     match own {
-        Some(own) if own.is_broker() && own.directories() != directories => Err(format!(
-            "node {id} is a broker, and must keep its directories: remove that --override. A \
-             kraftd controller needs an id of its own in --voters"
-        )),
-        None if directories
-            .iter()
-            .any(|dir| dir.is_relative() && !dir.to_string_lossy().starts_with("${")) =>
-        {
-            Err(format!(
-                "node {id} needs an absolute path in --override log.dirs=PATH"
-            ))
+        Some(own) if own.is_broker() && own.directories() != directories => {
+            Err(MoveError::BrokerDirectoriesChanged { id })
         }
+        None if directories.iter().any(is_relative) => Err(MoveError::RelativeDirectory { id }),
         _ => Ok(()),
     }
 }
 
-fn check_listeners(file: &NodeFile) -> Result<(), String> {
-    let is_plain = |text: &String| Endpoint::parse(text).is_some();
-    let (names, own) = (file.controller_listeners(), file.endpoints(LISTENERS));
-    let listens = |name: &String| own.iter().any(|endpoint| endpoint.is(name));
-    let all = [LISTENERS, ADVERTISED].map(|key| file.list(key)).concat();
-    let is_complete = !file.is_controller() || names.iter().all(listens);
-    match !names.is_empty() && all.iter().all(is_plain) && is_complete {
-        true => Ok(()),
-        false => Err(format!(
-            "{} does not show its listeners: write {CONTROLLER_NAMES}, {LISTENERS} and \
-             {ADVERTISED} into it as the node uses them, with each entry as NAME://host:port",
-            file.path.display()
-        )),
+fn check_listeners(file: &NodeFile) -> Result<(), MoveError> {
+    let names = file.controller_listeners();
+    let bound = file.endpoints(LISTENERS);
+    let is_bound = |name: &String| bound.iter().any(|endpoint| endpoint.is(name));
+    let is_complete = !file.is_controller() || names.iter().all(is_bound);
+
+    let entries = [LISTENERS, ADVERTISED].map(|key| file.list(key)).concat();
+    let are_plain = entries.iter().all(|text| Endpoint::parse(text).is_some());
+
+    if names.is_empty() || !are_plain || !is_complete {
+        return Err(MoveError::UnknownListeners {
+            path: file.path.clone(),
+        });
     }
+    Ok(())
 }
 
 /// The old voter with the same id, or else on the same machine, because key stores belong to one
@@ -232,7 +232,7 @@ fn predecessor<'a>(
     id: NodeId,
     address: &HostPort,
     taken: &mut Vec<NodeId>,
-) -> Result<&'a NodeFile, String> {
+) -> Result<&'a NodeFile, MoveError> {
     let voters = files.iter().filter(|(_, file)| file.is_controller());
     let found = voters.min_by_key(|(old, file)| {
         let successors = taken.iter().filter(|other| other == old).count();
@@ -242,9 +242,7 @@ fn predecessor<'a>(
             successors,
         )
     });
-    let (old, file) = found.ok_or(
-        "no file has the controller role: also name the files of the old voters with --config",
-    )?;
+    let (old, file) = found.ok_or(MoveError::NoController)?;
     taken.push(*old);
     Ok(file)
 }

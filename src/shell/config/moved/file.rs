@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use kraftd_core::keys::{self, split_list, trim};
 use kraftd_core::types::NodeId;
 
+use super::error::MoveError;
 use super::names::{
     ADVERTISED, AUTO_JOIN, CONTROLLER_NAMES, EARLY, LISTENERS, ROLES, SERVERS, VOTERS,
 };
@@ -49,12 +50,14 @@ pub struct NodeFile {
 impl NodeFile {
     /// # Errors
     /// The file is unreadable or malformed.
-    pub fn read(path: &Path) -> Result<Self, String> {
+    pub fn read(path: &Path) -> anyhow::Result<Self> {
         let (mut bytes, lines) = bytes_and_lines(path)?;
         if !bytes.ends_with(b"\n") {
             bytes.push(b'\n');
         }
-        let (mut file, mut lines) = (Self::empty(path), lines.into_iter().peekable());
+
+        let mut file = Self::empty(path);
+        let mut lines = lines.into_iter().peekable();
         let is_end = |first: &u8, next: &u8| *first == b'\n' || *first == b'\r' && *next != b'\n';
         let texts = bytes.strip_prefix(MARK).unwrap_or(&bytes);
         for (number, text) in (1..).zip(texts.chunk_by(|first, next| !is_end(first, next))) {
@@ -66,6 +69,7 @@ impl NodeFile {
                 }),
             }
         }
+
         // An empty line ends a value, so that a further setting can follow.
         if let Some(part) = file.parts.last_mut().filter(|part| part.continues()) {
             part.bytes.push(b'\n');
@@ -190,17 +194,15 @@ impl NodeFile {
 
     /// # Errors
     /// The file does not show which node it is for.
-    pub fn id(&self) -> Result<NodeId, String> {
-        let id = self.get("node.id").or_else(|| self.get("broker.id"));
-        let id = id.and_then(|text| text.parse().ok()).map(NodeId);
+    pub fn id(&self) -> Result<NodeId, MoveError> {
+        let text = self.get("node.id").or_else(|| self.get("broker.id"));
         let has_role = self.is_broker() || self.is_controller();
-        id.filter(|id| id.0 >= 0 && has_role).ok_or_else(|| {
-            format!(
-                "{} has no plain node.id and {ROLES}: name a node's server.properties, and write \
-                 both values into it if they come from elsewhere",
-                self.path.display()
-            )
-        })
+        match text.and_then(|text| text.parse().ok()) {
+            Some(id) if id >= 0 && has_role => Ok(NodeId(id)),
+            _ => Err(MoveError::UnknownNode {
+                path: self.path.clone(),
+            }),
+        }
     }
 
     pub fn is_broker(&self) -> bool {

@@ -7,6 +7,7 @@
 mod check;
 mod combine;
 mod derive;
+mod error;
 mod file;
 mod inherit;
 mod names;
@@ -15,5 +16,6 @@ mod tests;
 
 pub use self::check::{Checked, check, check_apart};
 pub use self::derive::{Derived, Files, Override, Target, derive, differences};
+pub use self::error::{MoveError, OverrideError, RoleConflict};
 pub use self::file::NodeFile;
 pub use self::names::{AUTHORIZER, ROLES, SERVERS, VOTERS};

@@ -52,7 +52,7 @@ fn combined(save: impl Fn(String) -> String) -> Files {
 }
 
 /// Returns the files as a node reads them.
-fn moved(files: &Files, voters: &str, overrides: &[&str]) -> Result<Files, String> {
+fn moved(files: &Files, voters: &str, overrides: &[&str]) -> anyhow::Result<Files> {
     let target = Target {
         voters: crate::config::voters::parse(&keys::split_list(voters)).unwrap(),
         is_static: true,
@@ -64,7 +64,7 @@ fn moved(files: &Files, voters: &str, overrides: &[&str]) -> Result<Files, Strin
     };
     let derived = derive(files, &target)?;
     for node in &derived {
-        check(node).map_err(|findings| findings[0].to_string())?;
+        check(node).map_err(|findings| anyhow::anyhow!("{}", findings[0]))?;
     }
     check_apart(&derived)?;
     Ok(read(derived.iter().map(|node| node.file.bytes())))
@@ -76,7 +76,7 @@ fn text(files: &Files, id: i32) -> String {
 
 #[track_caller]
 fn refusal(files: &Files, voters: &str, overrides: &[&str]) -> String {
-    moved(files, voters, overrides).err().unwrap()
+    moved(files, voters, overrides).err().unwrap().to_string()
 }
 
 #[test]

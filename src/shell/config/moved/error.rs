@@ -1,0 +1,108 @@
+//! Why the files of a move cannot be derived.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use kraftd_core::types::NodeId;
+
+use super::names::{ADVERTISED, CONTROLLER_NAMES, HTTP, LISTENERS, ROLES};
+
+/// A file lacks what its new role needs, or two files contradict each other.
+#[derive(Debug, thiserror::Error)]
+pub enum MoveError {
+    #[error(
+        "{} has no plain node.id and {ROLES}: name a node's server.properties, and write both \
+         values into it if they come from elsewhere",
+        path.display()
+    )]
+    UnknownNode { path: PathBuf },
+    #[error(
+        "{} does not show its listeners: write {CONTROLLER_NAMES}, {LISTENERS} and {ADVERTISED} \
+         into it as the node uses them, with each entry as NAME://host:port",
+        path.display()
+    )]
+    UnknownListeners { path: PathBuf },
+    #[error("no file has the controller role: also name the files of the old voters with --config")]
+    NoController,
+    #[error("--override names node {id}, which is no new voter")]
+    OverrideForNonVoter { id: NodeId },
+    #[error(
+        "node {id} is a broker, and must keep its directories: remove that --override. A kraftd \
+         controller needs an id of its own in --voters"
+    )]
+    BrokerDirectoriesChanged { id: NodeId },
+    #[error("node {id} needs an absolute path in --override log.dirs=PATH")]
+    RelativeDirectory { id: NodeId },
+    #[error(
+        "{} and {} differ, but a combined node has one value for both roles. Choose it with \
+         --override KEY=VALUE, or with --unset KEY:{}",
+        broker.display(),
+        voter.display(),
+        String::from_iter(conflicts.iter().map(|conflict| format!("\n  {conflict}")))
+    )]
+    RoleConflicts {
+        broker: PathBuf,
+        voter: PathBuf,
+        conflicts: Vec<RoleConflict>,
+    },
+    #[error(
+        "on {host}, nodes {voter} and {other} would share the directory {}: name another one with \
+         --override {voter}:log.dirs=PATH",
+        dir.display()
+    )]
+    SharedDirectory {
+        host: String,
+        voter: NodeId,
+        other: NodeId,
+        dir: PathBuf,
+    },
+    #[error(
+        "on {host}, nodes {voter} and {other} would both use port {port}: change it in --voters, \
+         or with --override {voter}:{HTTP}=HOST:PORT"
+    )]
+    SharedPort {
+        host: String,
+        voter: NodeId,
+        other: NodeId,
+        port: u16,
+    },
+}
+
+/// A config on which the two roles of a new combined node disagree.
+#[derive(Debug)]
+pub struct RoleConflict {
+    /// The broker's property, without a secret value.
+    pub(super) of_broker: String,
+    /// The controller's property, without a secret value.
+    pub(super) of_controller: String,
+    pub(super) affects_retention: bool,
+}
+
+impl fmt::Display for RoleConflict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "the broker has {}, and the controller has {}",
+            self.of_broker, self.of_controller
+        )?;
+        if self.affects_retention {
+            f.write_str("; any other choice than the broker's can delete its messages")?;
+        }
+        Ok(())
+    }
+}
+
+/// An invalid argument of `--override` or `--unset`.
+#[derive(Debug, thiserror::Error)]
+pub enum OverrideError {
+    #[error("write KEY or ID:KEY, as in 11:log.dirs")]
+    MalformedKey,
+    #[error("write KEY=VALUE or ID:KEY=VALUE, as in 11:log.dirs=/data")]
+    MissingValue,
+    #[error("--voters decides this key")]
+    SetByVoters,
+    #[error("a move keeps the names of the listeners")]
+    ListenerNames,
+    #[error("use log.dirs")]
+    SingularLogDir,
+}
