@@ -26,74 +26,81 @@ impl fmt::Debug for Entry {
     }
 }
 
-/// Parses the value of `sasl.jaas.config`.
-///
-/// # Errors
-///
-/// The rule that the text breaks. It contains no part of the text, which may be a password.
-pub fn parse(text: &str) -> Result<Entry, String> {
-    parse_one(text).map_err(|rule| {
-        // Java takes such a space for a letter.
-        let is_odd = |letter: char| letter.is_whitespace() && !letter.is_ascii();
-        // The file is read as Latin-1, in which that space of UTF-8 has two characters.
-        let text = text.replace("\u{c2}\u{a0}", "\u{a0}");
-        match text.chars().position(is_odd) {
-            Some(at) if parse_one(&text.replace(is_odd, " ")).is_ok() => {
-                format!(
-                    "has a no-break or other special space at character {}",
-                    at + 1
-                )
-            }
-            _ => rule,
-        }
-    })
+/// The rule that an entry breaks. It has no part of the text, which may be a password.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum EntryError {
+    #[error("names no login module")]
+    Empty,
+    #[error("contains {count} login modules, should be 1")]
+    SeveralModules { count: usize },
+    #[error("does not start with the class of a login module")]
+    MissingModule,
+    #[error("needs one of these words after the login module: {}", FLAGS.join(", "))]
+    InvalidFlag,
+    #[error("does not end with ';' (outside of quotes, '/' starts a comment)")]
+    Unterminated,
+    #[error(
+        "has an option without a valid value at character {position}; values need quotes, unless \
+         they start with a letter and consist of letters, digits, '-', '_', '$' and '.'"
+    )]
+    InvalidValue { position: usize },
+    #[error("has a no-break or other special space at character {position}")]
+    SpecialSpace { position: usize },
 }
 
-fn parse_one(text: &str) -> Result<Entry, String> {
+/// Parses the value of `sasl.jaas.config`.
+pub fn parse(text: &str) -> Result<Entry, EntryError> {
+    parse_one(text).map_err(|error| special_space(text).unwrap_or(error))
+}
+
+/// The error for a text that would be valid with ASCII spaces. Java takes any other space for a
+/// letter, and an operator cannot see the difference.
+fn special_space(text: &str) -> Option<EntryError> {
+    let is_special = |letter: char| letter.is_whitespace() && !letter.is_ascii();
+    // The file is read as Latin-1, in which the no-break space of UTF-8 has two characters.
+    let text = text.replace("\u{c2}\u{a0}", "\u{a0}");
+    let position = text.chars().position(is_special)? + 1;
+
+    parse_one(&text.replace(is_special, " ")).ok()?;
+    Some(EntryError::SpecialSpace { position })
+}
+
+fn parse_one(text: &str) -> Result<Entry, EntryError> {
     let mut tokens = Tokens::new(text, false);
-    let Some(first) = tokens.next() else {
-        return Err("names no login module".to_owned());
-    };
+    let first = tokens.next().ok_or(EntryError::Empty)?;
     let entry = parse_entry(first, &mut tokens)?;
+
+    // As in Java, a syntax error in a further entry is reported before the count.
     let mut count = 1;
     while let Some(first) = tokens.next() {
         parse_entry(first, &mut tokens)?;
         count += 1;
     }
     if count > 1 {
-        return Err(format!("contains {count} login modules, should be 1"));
+        return Err(EntryError::SeveralModules { count });
     }
     Ok(entry)
 }
 
-fn parse_entry(module: Token, tokens: &mut Tokens) -> Result<Entry, String> {
-    let Some(module) = module.text().filter(|it| !it.is_empty()) else {
-        return Err("does not start with the class of a login module".to_owned());
+fn parse_entry(module: Token, tokens: &mut Tokens) -> Result<Entry, EntryError> {
+    let Some(module) = module.text().filter(|class| !class.is_empty()) else {
+        return Err(EntryError::MissingModule);
     };
     check_flag(tokens.next().and_then(Token::text))?;
+
     let mut options = BTreeMap::new();
     loop {
         let key = match tokens.next() {
             Some(Token::Sign(';')) => return Ok(Entry { module, options }),
             Some(key) => key.text(),
-            None => {
-                return Err(
-                    "does not end with ';' (outside of quotes, '/' starts a comment)".into(),
-                );
-            }
+            None => return Err(EntryError::Unterminated),
         };
-        let start = tokens.at;
+        let position = tokens.at;
         let value = match tokens.next() {
             Some(Token::Sign('=')) => tokens.next().and_then(Token::text),
             _ => None,
         };
-        let Some(value) = value else {
-            return Err(format!(
-                "has an option without a valid value at character {start}; values need quotes, \
-                 unless they start with a letter and consist of letters, digits, '-', '_', '$' \
-                 and '.'"
-            ));
-        };
+        let value = value.ok_or(EntryError::InvalidValue { position })?;
         // Java stores an option whose name is a number or a sign under no name.
         if let Some(key) = key {
             options.insert(key, value);
@@ -102,14 +109,12 @@ fn parse_entry(module: Token, tokens: &mut Tokens) -> Result<Entry, String> {
 }
 
 /// Checks the word after the login module.
-pub(super) fn check_flag(flag: Option<String>) -> Result<(), String> {
-    match flag.is_some_and(|flag| FLAGS.iter().any(|it| flag.eq_ignore_ascii_case(it))) {
-        true => Ok(()),
-        false => Err(format!(
-            "needs one of these words after the login module: {}",
-            FLAGS.join(", ")
-        )),
+pub(super) fn check_flag(flag: Option<String>) -> Result<(), EntryError> {
+    let flag = flag.unwrap_or_default();
+    if !FLAGS.iter().any(|known| flag.eq_ignore_ascii_case(known)) {
+        return Err(EntryError::InvalidFlag);
     }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -200,7 +205,7 @@ mod tests {
             ("   ", "names no login module"),
             ("/x", "names no login module"),
         ] {
-            let error = parse(text).unwrap_err();
+            let error = parse(text).unwrap_err().to_string();
             assert!(error.contains(rule), "{text}: {error}");
         }
     }
@@ -208,6 +213,7 @@ mod tests {
     #[test]
     fn passwords_stay_out_of_errors_and_debug_output() {
         let error = parse("M required password=Tea 4 two;").unwrap_err();
+        let error = format!("{error} {error:?}");
         assert!(!error.contains("Tea") && !error.contains("two"), "{error}");
         let entry = parse("M required password=Tea;").unwrap();
         assert_eq!(format!("{entry:?}"), r#"Entry { module: "M", .. }"#);

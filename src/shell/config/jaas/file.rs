@@ -6,10 +6,10 @@ use std::path::Path;
 use kraftd_core::types::quote;
 use percent_encoding::percent_decode_str;
 
-use super::entry::{Entry, check_flag};
+use super::entry::{Entry, EntryError, check_flag};
 use super::tokens::{Token, Tokens};
 use crate::config::jvm::Options;
-use crate::config::properties;
+use crate::config::properties::{self, ReadError};
 
 /// The system property that names the file.
 pub const PROPERTY: &str = "java.security.auth.login.config";
@@ -19,14 +19,68 @@ const CLIENT: &str = "KafkaClient";
 /// The entries of each section.
 type Sections = BTreeMap<String, Vec<Entry>>;
 
-/// A JAAS file. As in Java, its errors count only where a login needs the file.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Why a JAAS file has no entries for a listener. The message follows the name of the file, and
+/// has no part of its text, which may be a password.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum FileError {
+    #[error("cannot be read: {0}")]
+    Path(PathError),
+    #[error("cannot be read: {0}")]
+    Read(ReadError),
+    #[error("line {line} {cause}")]
+    Syntax { line: usize, cause: SectionError },
+    #[error("has no section {} with an entry", .names.join(" or "))]
+    MissingSection { names: Vec<String> },
+}
+
+/// Why the value of [`PROPERTY`] names no local file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PathError {
+    #[error("its path has a ${{NAME}}, but no option -DNAME=VALUE defines it")]
+    UndefinedProperty,
+    #[error("it is on another host, and kraftd reads only local files")]
+    RemoteHost,
+}
+
+/// The rule that a line of a section breaks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SectionError {
+    #[error("needs '{{' after the name of a section; comments start with // or /*")]
+    MissingBrace,
+    #[error("needs a login module, or the '}}' of the section")]
+    MissingModule,
+    #[error(transparent)]
+    Entry(#[from] EntryError),
+    #[error(
+        "needs an option KEY=\"VALUE\", or the ';' after the last option; values, and names with \
+         signs, need double quotes"
+    )]
+    InvalidOption,
+    #[error("has a ${{NAME}} in a value, but no option -DNAME=VALUE defines it")]
+    UndefinedProperty,
+    #[error("needs ';' after the '}}' of a section")]
+    Unterminated,
+    #[error("ends a second section of the same name")]
+    Duplicate,
+}
+
+/// A JAAS file. As in Java, its errors count only where authentication needs the file.
+#[derive(Clone, Debug)]
 pub struct File {
     path: String,
-    sections: Result<Sections, String>,
+    sections: Result<Sections, FileError>,
     is_readable: bool,
     /// Whether this process uses the section of clients instead of those of servers.
     pub is_for_client: bool,
+}
+
+/// Files without entries are equal whatever their errors, because `io::Error` has no equality.
+impl PartialEq for File {
+    fn eq(&self, other: &Self) -> bool {
+        self.path == other.path
+            && self.is_for_client == other.is_for_client
+            && self.sections.as_ref().ok() == other.sections.as_ref().ok()
+    }
 }
 
 /// What a file has for one listener.
@@ -34,8 +88,8 @@ pub struct File {
 pub struct Section {
     /// The file and the section, in the place of a key in findings.
     pub name: String,
-    /// The entries, or why there are none. The reason contains no password.
-    pub entries: Result<Vec<Entry>, String>,
+    /// The entries, or why there are none.
+    pub entries: Result<Vec<Entry>, FileError>,
     /// Whether the text of the file could be read, even if it is invalid.
     pub is_readable: bool,
 }
@@ -46,11 +100,10 @@ impl File {
         // A second `=` tells Java to read no other file.
         let name = options.property(PROPERTY)?.trim_start_matches('=');
         let path = locate(name, options);
-        let text = path.clone().map_err(str::to_owned);
-        let text = text.and_then(|path| {
-            properties::read_text(Path::new(&path)).map_err(|why| why.to_string())
-        });
-        let text = text.map_err(|why| format!("cannot be read: {why}"));
+        let text = match &path {
+            Ok(path) => properties::read_text(Path::new(path)).map_err(FileError::Read),
+            Err(error) => Err(FileError::Path(*error)),
+        };
         Some(Self {
             is_readable: text.is_ok(),
             sections: text.and_then(|text| parse_file(&text, options)),
@@ -61,22 +114,21 @@ impl File {
 
     /// As in Java: the listener's own section, or else the one for all listeners.
     pub(crate) fn section(&self, listener: &str) -> Section {
-        let names = match self.is_for_client {
-            true => vec![CLIENT.to_owned()],
-            false => vec![
-                format!("{}.{SERVER}", listener.to_lowercase()),
-                SERVER.to_owned(),
-            ],
+        let names = if self.is_for_client {
+            vec![CLIENT.to_owned()]
+        } else {
+            let of_listener = format!("{}.{SERVER}", listener.to_lowercase());
+            vec![of_listener, SERVER.to_owned()]
         };
-        let found = self
-            .sections
-            .as_ref()
-            .map_err(Clone::clone)
-            .and_then(|all| {
-                let mut found = names.iter().filter_map(|name| all.get_key_value(name));
-                let found = found.find(|(_, entries)| !entries.is_empty());
-                found.ok_or_else(|| format!("has no section {} with an entry", names.join(" or ")))
-            });
+        let found = match &self.sections {
+            Ok(sections) => names
+                .iter()
+                .filter_map(|name| sections.get_key_value(name))
+                .find(|(_, entries)| !entries.is_empty())
+                .ok_or(FileError::MissingSection { names }),
+            Err(error) => Err(error.clone()),
+        };
+
         let name = match &found {
             Ok((section, _)) => format!("{} in {}", quote(section), quote(&self.path)),
             Err(_) => format!("the JAAS file {}", quote(&self.path)),
@@ -91,20 +143,20 @@ impl File {
 }
 
 /// The path of a file whose name may be a URL and may contain system properties.
-fn locate(name: &str, options: &Options) -> Result<String, &'static str> {
-    let name = expand(name, options);
-    let name = name.ok_or("its path has a ${NAME}, but no option -DNAME=VALUE defines it")?;
+fn locate(name: &str, options: &Options) -> Result<String, PathError> {
+    let name = expand(name, options).ok_or(PathError::UndefinedProperty)?;
     let url = name
         .split_once(':')
-        .filter(|it| it.0.eq_ignore_ascii_case("file"));
+        .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("file"));
     let Some((_, url)) = url else {
         return Ok(name);
     };
-    let mut path = url.split_once('#').map_or(url, |it| it.0);
+
+    let mut path = url.split_once('#').map_or(url, |(path, _fragment)| path);
     if let Some(rest) = path.strip_prefix("//") {
         let (host, rest) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
         if !["", "~", "localhost"].contains(&host.to_ascii_lowercase().as_str()) {
-            return Err("it is on another host, and kraftd reads only local files");
+            return Err(PathError::RemoteHost);
         }
         path = rest;
     }
@@ -115,61 +167,62 @@ fn locate(name: &str, options: &Options) -> Result<String, &'static str> {
 ///
 /// # Errors
 /// The line and the rule that it breaks.
-pub fn parse_file(text: &str, options: &Options) -> Result<Sections, String> {
+pub fn parse_file(text: &str, options: &Options) -> Result<Sections, FileError> {
     let mut tokens = Tokens::new(text, true);
     let mut sections = Sections::new();
     while let Some(name) = tokens.next() {
-        let entries = parse_section(&mut tokens, options);
-        let entries = entries.map_err(|rule| format!("line {} {rule}", tokens.line()))?;
-        if sections
-            .insert(name.text().unwrap_or_default(), entries)
-            .is_some()
-        {
-            let line = tokens.line();
-            return Err(format!(
-                "line {line} ends a second section of the same name"
-            ));
+        let parsed = parse_section(&mut tokens, options);
+        let at_line = |cause| FileError::Syntax {
+            line: tokens.line(),
+            cause,
+        };
+
+        let name = name.text().unwrap_or_default();
+        if sections.insert(name, parsed.map_err(at_line)?).is_some() {
+            return Err(at_line(SectionError::Duplicate));
         }
     }
     Ok(sections)
 }
 
 /// Reads what follows the name of a section.
-fn parse_section(tokens: &mut Tokens, properties: &Options) -> Result<Vec<Entry>, String> {
-    const OPTION: &str = "needs an option KEY=\"VALUE\", or the ';' after the last option; values, \
-                          and names with signs, need double quotes";
+fn parse_section(tokens: &mut Tokens, properties: &Options) -> Result<Vec<Entry>, SectionError> {
     let word = |token| match token {
         Some(Token::Text(text)) => Some(text),
         _ => None,
     };
-    let sign = |token, wanted, rule: &str| match token {
+    let expect_sign = |token, wanted, error: SectionError| match token {
         Some(Token::Sign(sign)) if sign == wanted => Ok(()),
-        _ => Err(rule.to_owned()),
+        _ => Err(error),
     };
-    let rule = "needs '{' after the name of a section; comments start with // or /*";
-    sign(tokens.next(), '{', rule)?;
+
+    expect_sign(tokens.next(), '{', SectionError::MissingBrace)?;
     let mut entries = Vec::new();
     loop {
         let module = match tokens.next() {
             Some(Token::Sign('}')) => break,
-            other => word(other).ok_or("needs a login module, or the '}' of the section")?,
+            other => word(other).ok_or(SectionError::MissingModule)?,
         };
         check_flag(word(tokens.next()))?;
+
         let mut options = BTreeMap::new();
         loop {
             let key = match tokens.next() {
                 Some(Token::Sign(';')) => break,
-                other => word(other).ok_or(OPTION)?,
+                other => word(other).ok_or(SectionError::InvalidOption)?,
             };
-            sign(tokens.next(), '=', OPTION)?;
-            let value = word(tokens.next()).ok_or(OPTION)?;
-            let rule = "has a ${NAME} in a value, but no option -DNAME=VALUE defines it";
-            let text = expand(&value, properties).filter(|it| !it.is_empty() || value.is_empty());
-            options.insert(key, text.ok_or(rule)?);
+            expect_sign(tokens.next(), '=', SectionError::InvalidOption)?;
+            let written = word(tokens.next()).ok_or(SectionError::InvalidOption)?;
+            // A value that expands to nothing counts as undefined.
+            let value = expand(&written, properties)
+                .filter(|value| !value.is_empty() || written.is_empty())
+                .ok_or(SectionError::UndefinedProperty)?;
+            options.insert(key, value);
         }
         entries.push(Entry { module, options });
     }
-    sign(tokens.next(), ';', "needs ';' after the '}' of a section")?;
+
+    expect_sign(tokens.next(), ';', SectionError::Unterminated)?;
     Ok(entries)
 }
 
@@ -212,11 +265,11 @@ mod tests {
         }
         assert_eq!(locate("file:a", &options).unwrap(), "a");
         assert_eq!(locate("/a%20#b", &options).unwrap(), "/a%20#b");
-        for (name, rule) in [
-            ("${other}/a", "no option"),
-            ("file://etc/a", "another host"),
+        for (name, error) in [
+            ("${other}/a", PathError::UndefinedProperty),
+            ("file://etc/a", PathError::RemoteHost),
         ] {
-            assert!(locate(name, &options).unwrap_err().contains(rule), "{name}");
+            assert_eq!(locate(name, &options), Err(error), "{name}");
         }
     }
 }

@@ -4,5 +4,5 @@ mod entry;
 mod file;
 mod tokens;
 
-pub use entry::{Entry, KEY, parse};
-pub use file::{File, PROPERTY, Section, parse_file};
+pub use entry::{Entry, EntryError, KEY, parse};
+pub use file::{File, FileError, PROPERTY, PathError, Section, SectionError, parse_file};

@@ -15,6 +15,27 @@ use regex_syntax::ast::{
 
 pub use self::replacement::Replacement;
 
+/// Why a pattern is invalid, or uses syntax of Java that `regex` lacks.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SyntaxError {
+    #[error("{0}")]
+    Parse(regex_syntax::ast::ErrorKind),
+    #[error("it needs too much memory or is not supported")]
+    Compile,
+    #[error("it has a flag other than i, m, s, x")]
+    UnsupportedFlag,
+    #[error("it has a word boundary other than \\b and \\B")]
+    UnsupportedWordBoundary,
+    #[error("possessive quantifiers are not supported")]
+    PossessiveQuantifier,
+    #[error("it has -- or ~~ between brackets")]
+    UnsupportedSetOperation,
+    #[error("it has [:NAME:]; write \\p{{NAME}}")]
+    PosixClass,
+    #[error("it has \\p with a name other than Lower, Upper, Alpha, Digit and Alnum")]
+    UnsupportedNamedClass,
+}
+
 /// One pattern, compiled for whole texts and for parts of them.
 #[derive(Clone, Debug)]
 pub(crate) struct Pattern {
@@ -23,13 +44,9 @@ pub(crate) struct Pattern {
 }
 
 impl Pattern {
-    /// # Errors
-    /// The unsupported syntax.
-    pub(crate) fn new(pattern: &str) -> Result<Self, String> {
+    pub(crate) fn new(pattern: &str) -> Result<Self, SyntaxError> {
         let translated = translate(pattern)?;
-        let compile = |text: &str| {
-            Regex::new(text).map_err(|_| "it needs too much memory or is not supported".to_owned())
-        };
+        let compile = |text: &str| Regex::new(text).map_err(|_| SyntaxError::Compile);
         Ok(Self {
             whole: compile(&format!("^(?:{translated})$"))?,
             part: compile(&translated)?,
@@ -38,12 +55,9 @@ impl Pattern {
 }
 
 /// The pattern in the syntax of `regex`, with the same groups.
-///
-/// # Errors
-/// The unsupported syntax.
-pub fn translate(pattern: &str) -> Result<String, String> {
+pub fn translate(pattern: &str) -> Result<String, SyntaxError> {
     let ast = Parser::new().parse(&with_escaped_dashes(pattern));
-    let ast = ast.map_err(|error| error.kind().to_string())?;
+    let ast = ast.map_err(|error| SyntaxError::Parse(error.kind().clone()))?;
     let mut translator = Translator::default();
     translator.add(&ast)?;
     Ok(translator.text)
@@ -83,7 +97,7 @@ struct Translator {
 }
 
 impl Translator {
-    fn add(&mut self, ast: &Ast) -> Result<(), String> {
+    fn add(&mut self, ast: &Ast) -> Result<(), SyntaxError> {
         match ast {
             Ast::Empty(_) => {}
             Ast::Flags(set) => self.set(&set.flags)?,
@@ -111,7 +125,7 @@ impl Translator {
         Ok(())
     }
 
-    fn set(&mut self, flags: &Flags) -> Result<(), String> {
+    fn set(&mut self, flags: &Flags) -> Result<(), SyntaxError> {
         let mut is_on = true;
         for item in &flags.items {
             match item.kind {
@@ -121,13 +135,13 @@ impl Translator {
                 FlagsItemKind::Flag(Flag::DotMatchesNewLine) => self.modes.has_dot_for_all = is_on,
                 // The parser removed blanks and comments.
                 FlagsItemKind::Flag(Flag::IgnoreWhitespace) => {}
-                FlagsItemKind::Flag(_) => return Err("it has a flag other than i, m, s, x".into()),
+                FlagsItemKind::Flag(_) => return Err(SyntaxError::UnsupportedFlag),
             }
         }
         Ok(())
     }
 
-    fn add_assertion(&mut self, kind: &AssertionKind) -> Result<(), String> {
+    fn add_assertion(&mut self, kind: &AssertionKind) -> Result<(), SyntaxError> {
         self.text.push_str(match kind {
             AssertionKind::StartLine if self.modes.is_multi_line => "(?m:^)",
             AssertionKind::StartLine | AssertionKind::StartText => r"\A",
@@ -138,14 +152,14 @@ impl Translator {
             // For Java only an escaped letter is special.
             AssertionKind::WordBoundaryStartAngle => "<",
             AssertionKind::WordBoundaryEndAngle => ">",
-            _ => return Err("it has a word boundary other than \\b and \\B".to_owned()),
+            _ => return Err(SyntaxError::UnsupportedWordBoundary),
         });
         Ok(())
     }
 
-    fn add_repetition(&mut self, repetition: &Repetition) -> Result<(), String> {
+    fn add_repetition(&mut self, repetition: &Repetition) -> Result<(), SyntaxError> {
         if matches!(*repetition.ast, Ast::Repetition(_)) {
-            return Err("possessive quantifiers are not supported".to_owned());
+            return Err(SyntaxError::PossessiveQuantifier);
         }
         self.text.push_str("(?:");
         self.add(&repetition.ast)?;
@@ -166,7 +180,7 @@ impl Translator {
     }
 
     /// Flags end with their group.
-    fn add_group(&mut self, group: &Group) -> Result<(), String> {
+    fn add_group(&mut self, group: &Group) -> Result<(), SyntaxError> {
         let outer = self.modes;
         match &group.kind {
             GroupKind::CaptureIndex(_) => self.text.push('('),
@@ -184,14 +198,14 @@ impl Translator {
         Ok(())
     }
 
-    fn add_class(&mut self, class: &ClassBracketed) -> Result<(), String> {
+    fn add_class(&mut self, class: &ClassBracketed) -> Result<(), SyntaxError> {
         self.text.push_str(if class.negated { "[^" } else { "[" });
         self.add_set(&class.kind)?;
         self.text.push(']');
         Ok(())
     }
 
-    fn add_set(&mut self, set: &ClassSet) -> Result<(), String> {
+    fn add_set(&mut self, set: &ClassSet) -> Result<(), SyntaxError> {
         match set {
             ClassSet::Item(item) => self.add_item(item),
             ClassSet::BinaryOp(both) if both.kind == ClassSetBinaryOpKind::Intersection => {
@@ -199,20 +213,22 @@ impl Translator {
                 self.text.push_str("&&");
                 self.add_set(&both.rhs)
             }
-            ClassSet::BinaryOp(_) => Err("it has -- or ~~ between brackets".to_owned()),
+            ClassSet::BinaryOp(_) => Err(SyntaxError::UnsupportedSetOperation),
         }
     }
 
-    fn add_item(&mut self, item: &ClassSetItem) -> Result<(), String> {
+    fn add_item(&mut self, item: &ClassSetItem) -> Result<(), SyntaxError> {
         match item {
             ClassSetItem::Empty(_) => {}
             ClassSetItem::Literal(literal) => self.add_range(literal.c, literal.c),
             ClassSetItem::Range(range) => self.add_range(range.start.c, range.end.c),
-            ClassSetItem::Ascii(_) => return Err("it has [:NAME:]; write \\p{NAME}".to_owned()),
+            ClassSetItem::Ascii(_) => return Err(SyntaxError::PosixClass),
             ClassSetItem::Unicode(class) => self.add_named(class)?,
             ClassSetItem::Perl(class) => self.text.push_str(perl(class)),
             ClassSetItem::Bracketed(class) => self.add_class(class)?,
-            ClassSetItem::Union(all) => all.items.iter().try_for_each(|it| self.add_item(it))?,
+            ClassSetItem::Union(all) => {
+                all.items.iter().try_for_each(|item| self.add_item(item))?
+            }
         }
         Ok(())
     }
@@ -242,7 +258,7 @@ impl Translator {
     }
 
     /// The names of ASCII classes in Java. `regex` is compiled without tables for others.
-    fn add_named(&mut self, class: &ClassUnicode) -> Result<(), String> {
+    fn add_named(&mut self, class: &ClassUnicode) -> Result<(), SyntaxError> {
         let name = match &class.kind {
             ClassUnicodeKind::Named(name) => name.as_str(),
             _ => "",
@@ -253,10 +269,7 @@ impl Translator {
             "Alpha" | "Lower" | "Upper" => "a-zA-Z",
             "Digit" => "0-9",
             "Alnum" => "0-9a-zA-Z",
-            _ => {
-                let known = "Lower, Upper, Alpha, Digit and Alnum";
-                return Err(format!("it has \\p with a name other than {known}"));
-            }
+            _ => return Err(SyntaxError::UnsupportedNamedClass),
         };
         let not = if class.negated { "^" } else { "" };
         let _ = write!(self.text, "[{not}{letters}]");

@@ -47,7 +47,7 @@ pub struct Error {
 
 #[derive(Debug)]
 enum Cause {
-    Unreadable(String),
+    Unreadable(properties::ReadError),
     Properties(properties::Malformed),
     Yaml(yaml::Error),
     Xml,
@@ -59,7 +59,7 @@ impl fmt::Display for Error {
         let path = quote(&self.path.to_string_lossy());
         write!(f, "Cannot use the log4j config {path}: ")?;
         match &self.cause {
-            Cause::Unreadable(why) => f.write_str(why),
+            Cause::Unreadable(error) => error.fmt(f),
             Cause::Properties(error) => error.fmt(f),
             Cause::Yaml(error) => error.fmt(f),
             Cause::Xml => f.write_str("kraftd reads properties, YAML and JSON, but not XML"),

@@ -3,10 +3,13 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::OnceLock;
 
-use kraftd_core::types::quote;
+use anyhow::Context as _;
 use regex::Regex;
+
+use super::error::ResolveError;
 
 /// The kinds of objects that have a provider.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,8 +41,8 @@ pub struct Object {
 /// The keys and decoded values of an object.
 pub type Data = BTreeMap<String, String>;
 
-/// Reads an object from the API server. The error is a sentence without secrets.
-pub type Client = fn(&Object) -> Result<Data, String>;
+/// Reads an object from the API server. The error must not contain a secret.
+pub type Client = fn(&Object) -> anyhow::Result<Data>;
 
 static CLIENT: OnceLock<Client> = OnceLock::new();
 
@@ -48,10 +51,11 @@ pub fn use_client(client: Client) {
     CLIENT.get_or_init(|| client);
 }
 
-pub(super) fn get(object: &Object) -> Result<Data, String> {
-    CLIENT
+pub(super) fn get(object: &Object) -> anyhow::Result<Data> {
+    let client = CLIENT
         .get()
-        .ok_or("this program has no client for Kubernetes")?(object)
+        .context("this program has no client for Kubernetes")?;
+    client(object)
 }
 
 /// One configured provider.
@@ -59,16 +63,16 @@ pub(super) struct Kubernetes<'a> {
     kind: Kind,
     /// Between the values of several keys.
     separator: String,
-    api: &'a dyn Fn(&Object) -> Result<Data, String>,
+    api: &'a dyn Fn(&Object) -> anyhow::Result<Data>,
     /// Each object is read once, so that a key and its certificate belong together.
-    objects: RefCell<BTreeMap<String, Result<Data, String>>>,
+    objects: RefCell<BTreeMap<String, Result<Data, Rc<anyhow::Error>>>>,
 }
 
 impl<'a> Kubernetes<'a> {
     pub(super) fn new(
         kind: Kind,
         separator: &str,
-        api: &'a dyn Fn(&Object) -> Result<Data, String>,
+        api: &'a dyn Fn(&Object) -> anyhow::Result<Data>,
     ) -> Self {
         Self {
             kind,
@@ -79,29 +83,32 @@ impl<'a> Kubernetes<'a> {
     }
 
     /// The values of all keys that match, in the order of the keys; `None` if no key does.
-    pub(super) fn get(&self, path: &str, key: &str) -> Result<Option<String>, String> {
-        let (object, pattern) = (self.object(path)?, glob(key)?);
+    pub(super) fn get(&self, path: &str, key: &str) -> Result<Option<String>, ResolveError> {
+        let object = self.object(path)?;
+        let pattern = glob(key)?;
+
         let mut objects = self.objects.borrow_mut();
-        let data = objects.entry(path.to_owned());
-        let data = data.or_insert_with(|| (self.api)(&object));
-        let matches = data
-            .as_ref()?
-            .iter()
-            .filter(|(key, _)| pattern.is_match(key));
+        let data = objects
+            .entry(path.to_owned())
+            .or_insert_with(|| (self.api)(&object).map_err(Rc::new))
+            .as_ref()
+            .map_err(|cause| ResolveError::Kubernetes {
+                cause: Rc::clone(cause),
+            })?;
+
+        let matches = data.iter().filter(|(key, _)| pattern.is_match(key));
         let values: Vec<&str> = matches.map(|(_, value)| value.as_str()).collect();
         Ok((!values.is_empty()).then(|| values.join(&self.separator)))
     }
 
-    fn object(&self, path: &str) -> Result<Object, String> {
+    fn object(&self, path: &str) -> Result<Object, ResolveError> {
         let (namespace, name) = match path.split_once('/') {
             Some((namespace, name)) => (Some(namespace), name),
             None => (None, path),
         };
         if !namespace.into_iter().chain([name]).all(is_name) {
-            let path = quote(path);
-            return Err(format!(
-                "\"{path}\" is not NAMESPACE/NAME or NAME in lower case"
-            ));
+            let path = path.to_owned();
+            return Err(ResolveError::InvalidObjectName { path });
         }
         Ok(Object {
             kind: self.kind,
@@ -119,7 +126,7 @@ pub fn is_name(text: &str) -> bool {
 }
 
 /// Translates `*`, `?` and `[...]` as in Java's globs.
-fn glob(key: &str) -> Result<Regex, String> {
+fn glob(key: &str) -> Result<Regex, ResolveError> {
     let signs = [
         (r"\*", ".*"),
         (r"\?", "."),
@@ -131,6 +138,7 @@ fn glob(key: &str) -> Result<Regex, String> {
     let pattern = signs.iter().fold(regex::escape(key), |text, (from, to)| {
         text.replace(from, to)
     });
-    Regex::new(&format!("^{pattern}$"))
-        .map_err(|_| format!("\"{}\" is not a valid pattern of keys", quote(key)))
+    Regex::new(&format!("^{pattern}$")).map_err(|_| ResolveError::InvalidKeyPattern {
+        pattern: key.to_owned(),
+    })
 }

@@ -3,9 +3,10 @@
 //! As in Java, a variable without a value, or without a provider in `config.providers`, stays as it
 //! is written.
 
+mod error;
 pub mod kubernetes;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 use std::sync::LazyLock;
@@ -14,8 +15,9 @@ use kraftd_core::keys::pattern;
 use kraftd_core::types::quote;
 use regex::Regex;
 
+use self::error::{ResolveError, SetupError};
 use self::kubernetes::{Kind, Kubernetes};
-use super::finding::{Finding, Severity, shown_value};
+use super::finding::{Finding, FindingKind, Severity, shown_value};
 use super::pairs::Pairs;
 use super::properties::{self, Charset, FILE_BYTES_MAX};
 use super::unused;
@@ -32,7 +34,7 @@ pub(super) const PROVIDERS: &str = "config.providers";
 #[derive(Clone, Copy)]
 pub(crate) struct Environment<'a> {
     pub(crate) variable: &'a dyn Fn(&str) -> Option<String>,
-    pub(crate) api: &'a dyn Fn(&kubernetes::Object) -> Result<kubernetes::Data, String>,
+    pub(crate) api: &'a dyn Fn(&kubernetes::Object) -> anyhow::Result<kubernetes::Data>,
 }
 
 impl Environment<'_> {
@@ -65,6 +67,8 @@ pub(crate) fn resolve(pairs: &mut Pairs, environment: Environment<'_>) -> Vec<Fi
     if providers.is_empty() {
         return findings;
     }
+
+    let mut printed_rules = BTreeSet::new();
     for (key, entry) in pairs.iter_mut() {
         match replace(&entry.written, &providers) {
             Ok((text, left)) => {
@@ -73,24 +77,30 @@ pub(crate) fn resolve(pairs: &mut Pairs, environment: Environment<'_>) -> Vec<Fi
                 for (variable, result) in left {
                     findings.push(Finding {
                         severity: Severity::Warning,
+                        kind: FindingKind::Provider,
                         key: quote(key),
+                        origin: None,
                         value: None,
                         rule: format!("{} has no value, {result}", quote(&variable)),
                         fix: "define the variable, or remove it".to_owned(),
                     });
                 }
             }
-            // Several keys often read the same place.
-            Err(rule) if findings.iter().any(|it| it.rule == rule) => entry.is_unresolved = true,
-            Err(rule) => {
+            Err(error) => {
                 entry.is_unresolved = true;
-                findings.push(Finding {
+                let finding = Finding {
                     severity: Severity::Error,
+                    kind: FindingKind::Provider,
                     key: quote(key),
+                    origin: None,
                     value: shown_value(key, &entry.written),
-                    rule,
+                    rule: error.to_string(),
                     fix: "correct the variable or what it reads".to_owned(),
-                });
+                };
+                // Several configs often read the same file or object: print its error only once.
+                if printed_rules.insert(finding.rule.clone()) {
+                    findings.push(finding);
+                }
             }
         }
     }
@@ -109,7 +119,9 @@ fn configured<'a>(
         let Some(class) = pairs.get(&class_key) else {
             findings.push(Finding {
                 severity: Severity::Warning,
+                kind: FindingKind::Provider,
                 key: PROVIDERS.to_owned(),
+                origin: None,
                 value: Some(names.to_owned()),
                 rule: format!(
                     "\"{}\" has no class, its variables stay as they are",
@@ -125,14 +137,8 @@ fn configured<'a>(
         match provider(name, class.written.trim(), pairs, environment) {
             Ok(provider) => drop(providers.insert(name.to_owned(), provider)),
             // Its variables stay as they are, in configs that kraftd does not read.
-            Err((Severity::Unsupported, ..)) if serves_only_brokers(name, pairs) => {}
-            Err((severity, key, rule, fix)) => findings.push(Finding {
-                severity,
-                value: pairs.get(&key).map(|entry| entry.written.clone()),
-                key: quote(&key),
-                rule,
-                fix: fix.to_owned(),
-            }),
+            Err(SetupError::UnknownClass) if serves_only_brokers(name, pairs) => {}
+            Err(error) => findings.push(setup_finding(name, &error, pairs)),
         }
     }
     providers
@@ -148,66 +154,82 @@ fn serves_only_brokers(provider: &str, pairs: &Pairs) -> bool {
     keys.peek().is_some() && keys.all(|key| unused::is_only_for_brokers(key, pairs))
 }
 
-type Refusal = (Severity, String, String, &'static str);
+/// Reports the error at the config of the provider that caused it.
+fn setup_finding(provider: &str, error: &SetupError, pairs: &Pairs) -> Finding {
+    let (severity, suffix, fix) = match error {
+        SetupError::UnknownClass => (Severity::Unsupported, "class", "use one of these"),
+        SetupError::InvalidAllowlist(_) => (
+            Severity::Error,
+            "param.allowlist.pattern",
+            "correct the expression",
+        ),
+        SetupError::RelativeAllowedPath { .. } | SetupError::InaccessibleAllowedPath { .. } => (
+            Severity::Error,
+            "param.allowed.paths",
+            "name absolute paths that exist",
+        ),
+    };
+
+    let key = format!("{PROVIDERS}.{provider}.{suffix}");
+    Finding {
+        severity,
+        kind: FindingKind::Provider,
+        key: quote(&key),
+        origin: None,
+        value: pairs.get(&key).map(|entry| entry.written.clone()),
+        rule: error.to_string(),
+        fix: fix.to_owned(),
+    }
+}
 
 fn provider<'a>(
     name: &str,
     class: &str,
     pairs: &Pairs,
     environment: Environment<'a>,
-) -> Result<Provider<'a>, Refusal> {
+) -> Result<Provider<'a>, SetupError> {
     let param = |param: &str| {
-        let key = format!("{PROVIDERS}.{name}.param.{param}");
-        let value = pairs.get(&key).map(|entry| entry.written.as_str());
-        (key, value)
+        let entry = pairs.get(&format!("{PROVIDERS}.{name}.param.{param}"))?;
+        Some(entry.written.as_str())
     };
+    let allowed_paths = || {
+        let paths = param("allowed.paths").filter(|paths| !paths.is_empty());
+        paths.map(canonical_paths).transpose()
+    };
+
     if let Some(kind) = Kind::of(class) {
-        let separator = param("separator").1.unwrap_or("\n");
+        let separator = param("separator").unwrap_or("\n");
         let provider = Kubernetes::new(kind, separator, environment.api);
         return Ok(Provider::Kubernetes(provider));
     }
     match class.strip_prefix(CLASSES) {
         Some("EnvVarConfigProvider") => {
-            let (key, pattern) = param("allowlist.pattern");
-            let allowed = pattern.map(pattern::whole).transpose();
-            let allowed =
-                allowed.map_err(|rule| (Severity::Error, key, rule, "correct the expression"))?;
+            let allowed = param("allowlist.pattern").map(pattern::whole).transpose();
             Ok(Provider::Environment {
                 variables: environment.variable,
-                allowed,
+                allowed: allowed.map_err(SetupError::InvalidAllowlist)?,
             })
         }
-        Some(kind @ ("FileConfigProvider" | "DirectoryConfigProvider")) => {
-            let (key, paths) = param("allowed.paths");
-            let allowed = paths.filter(|paths| !paths.is_empty()).map(allowed_paths);
-            let allowed = allowed
-                .transpose()
-                .map_err(|rule| (Severity::Error, key, rule, "name absolute paths that exist"))?;
-            Ok(if kind == "FileConfigProvider" {
-                Provider::File { allowed }
-            } else {
-                Provider::Directory { allowed }
-            })
-        }
-        _ => Err((
-            Severity::Unsupported,
-            format!("{PROVIDERS}.{name}.class"),
-            "kraftd knows Kafka's EnvVarConfigProvider, FileConfigProvider and \
-             DirectoryConfigProvider, and Strimzi's providers for Kubernetes; other classes are \
-             Java plugins"
-                .to_owned(),
-            "use one of these",
-        )),
+        Some("FileConfigProvider") => Ok(Provider::File {
+            allowed: allowed_paths()?,
+        }),
+        Some("DirectoryConfigProvider") => Ok(Provider::Directory {
+            allowed: allowed_paths()?,
+        }),
+        _ => Err(SetupError::UnknownClass),
     }
 }
 
-fn allowed_paths(text: &str) -> Result<Vec<PathBuf>, String> {
-    text.split(',')
+/// Resolves the links in a list of paths, so that [`permitted`] can compare prefixes.
+fn canonical_paths(list: &str) -> Result<Vec<PathBuf>, SetupError> {
+    list.split(',')
+        .map(str::to_owned)
         .map(|path| {
-            if !Path::new(path).is_absolute() {
-                return Err(format!("{} is not absolute", quote(path)));
+            if !Path::new(&path).is_absolute() {
+                return Err(SetupError::RelativeAllowedPath { path });
             }
-            fs::canonicalize(path).map_err(|error| format!("{}: {error}", quote(path)))
+            fs::canonicalize(&path)
+                .map_err(|cause| SetupError::InaccessibleAllowedPath { path, cause })
         })
         .collect()
 }
@@ -219,7 +241,7 @@ type Left = (String, &'static str);
 fn replace(
     text: &str,
     providers: &BTreeMap<String, Provider<'_>>,
-) -> Result<(String, Vec<Left>), String> {
+) -> Result<(String, Vec<Left>), ResolveError> {
     let mut replaced = String::with_capacity(text.len());
     let mut left = Vec::new();
     let mut copied = 0;
@@ -242,9 +264,7 @@ fn replace(
             left.push((all.as_str().to_owned(), "the text stays as it is"));
         }
         if replaced.len() as u64 > FILE_BYTES_MAX {
-            return Err(format!(
-                "is longer than {FILE_BYTES_MAX} bytes with its variables replaced"
-            ));
+            return Err(ResolveError::TooLong);
         }
         copied = all.end();
     }
@@ -253,14 +273,12 @@ fn replace(
 }
 
 impl Provider<'_> {
-    fn get(&self, path: &str, key: &str) -> Result<Option<String>, String> {
+    fn get(&self, path: &str, key: &str) -> Result<Option<String>, ResolveError> {
         match self {
             Self::Environment { variables, allowed } => {
                 if !path.is_empty() {
-                    let path = quote(path);
-                    return Err(format!(
-                        "an environment variable has no path, found \"{path}\""
-                    ));
+                    let path = path.to_owned();
+                    return Err(ResolveError::UnexpectedPath { path });
                 }
                 let allowed = allowed.as_ref().is_none_or(|pattern| pattern.is_match(key));
                 Ok(allowed.then(|| variables(key)).flatten())
@@ -293,21 +311,22 @@ fn permitted(path: &str, allowed: Option<&[PathBuf]>) -> Option<PathBuf> {
         .then_some(real)
 }
 
-/// A path in an error.
-fn shown(path: &Path) -> String {
-    quote(&path.display().to_string())
-}
+fn from_file(path: &Path, key: &str) -> Result<Option<String>, ResolveError> {
+    let bytes = properties::read(path).map_err(|cause| ResolveError::UnreadableProperties {
+        path: path.to_owned(),
+        cause,
+    })?;
+    let pairs = properties::parse(&bytes, Charset::Utf8).map_err(|cause| {
+        let path = path.to_owned();
+        ResolveError::MalformedProperties { path, cause }
+    })?;
 
-fn from_file(path: &Path, key: &str) -> Result<Option<String>, String> {
-    let failed = |why: String| format!("cannot read properties from {}: {why}", shown(path));
-    let bytes = properties::read(path).map_err(failed)?;
-    let pairs = properties::parse(&bytes, Charset::Utf8)
-        .map_err(|malformed| failed(malformed.to_string()))?;
+    // The last line with the key counts.
     let value = pairs.into_iter().rev().find(|(name, _)| name == key);
     Ok(value.map(|(_, value)| value))
 }
 
-fn from_directory(path: &Path, key: &str) -> Result<Option<String>, String> {
+fn from_directory(path: &Path, key: &str) -> Result<Option<String>, ResolveError> {
     // A key is the name of a file in the directory itself, never a path out of it.
     let mut parts = Path::new(key).components();
     let name = match (parts.next(), parts.next()) {
@@ -318,8 +337,12 @@ fn from_directory(path: &Path, key: &str) -> Result<Option<String>, String> {
     if !file.is_file() {
         return Ok(None);
     }
-    let bytes = properties::read(&file)
-        .map_err(|error| format!("cannot read {}: {error}", shown(&file)))?;
-    let text = String::from_utf8(bytes).map_err(|_| format!("{} is not UTF-8", shown(&file)))?;
+
+    let bytes = properties::read(&file).map_err(|cause| ResolveError::UnreadableFile {
+        path: file.clone(),
+        cause,
+    })?;
+    // The error of the conversion contains the bytes, which may be a secret.
+    let text = String::from_utf8(bytes).map_err(|_| ResolveError::NotUtf8 { path: file })?;
     Ok(Some(text))
 }

@@ -1,0 +1,55 @@
+//! The errors of config providers. They name paths and keys, but never a value that was read.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use kraftd_core::keys::pattern::PatternError;
+use kraftd_core::types::quote;
+
+use crate::config::properties::{FILE_BYTES_MAX, Malformed, ReadError};
+
+/// Why a provider of `config.providers` cannot be created.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SetupError {
+    #[error(
+        "kraftd knows Kafka's EnvVarConfigProvider, FileConfigProvider and \
+         DirectoryConfigProvider, and Strimzi's providers for Kubernetes; other classes are Java \
+         plugins"
+    )]
+    UnknownClass,
+    #[error("{0}")]
+    InvalidAllowlist(PatternError),
+    #[error("{} is not absolute", quote(.path))]
+    RelativeAllowedPath { path: String },
+    #[error("{}: {cause}", quote(.path))]
+    InaccessibleAllowedPath { path: String, cause: io::Error },
+}
+
+/// Why the variables of a value cannot be replaced.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ResolveError {
+    #[error("is longer than {FILE_BYTES_MAX} bytes with its variables replaced")]
+    TooLong,
+    #[error("an environment variable has no path, found \"{}\"", quote(.path))]
+    UnexpectedPath { path: String },
+    #[error("cannot read properties from {}: {cause}", shown(.path))]
+    UnreadableProperties { path: PathBuf, cause: ReadError },
+    #[error("cannot read properties from {}: {cause}", shown(.path))]
+    MalformedProperties { path: PathBuf, cause: Malformed },
+    #[error("cannot read {}: {cause}", shown(.path))]
+    UnreadableFile { path: PathBuf, cause: ReadError },
+    #[error("{} is not UTF-8", shown(.path))]
+    NotUtf8 { path: PathBuf },
+    #[error("\"{}\" is not NAMESPACE/NAME or NAME in lower case", quote(.path))]
+    InvalidObjectName { path: String },
+    #[error("\"{}\" is not a valid pattern of keys", quote(.pattern))]
+    InvalidKeyPattern { pattern: String },
+    /// All variables that read the same object share the error of its one request.
+    #[error("{cause:#}")]
+    Kubernetes { cause: Rc<anyhow::Error> },
+}
+
+fn shown(path: &Path) -> String {
+    quote(&path.display().to_string())
+}
