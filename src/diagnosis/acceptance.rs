@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-use kraftd_common::Failure;
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::types::{Timestamp, quote};
 use regex::Regex;
 
@@ -53,7 +53,7 @@ impl FromStr for Acceptance {
 }
 
 fn rule(text: &str) -> Result<Rule, Failure> {
-    let invalid = || Failure::from(format!("'{}' is invalid: {NOTATION}", quote(text)));
+    let invalid = || FailureKind::Invalid.with(format!("'{}' is invalid: {NOTATION}", quote(text)));
     let (rest, until) = match text.split_once(":until=") {
         Some((rest, time)) => (rest, Some(end(time).ok_or_else(invalid)?)),
         None => (text, None),
@@ -61,13 +61,13 @@ fn rule(text: &str) -> Result<Rule, Failure> {
     let (name, target) = rest
         .split_once(':')
         .map_or((rest, None), |(name, target)| (name, Some(target)));
-    let unknown = || {
-        format!(
+    let Some(check) = Check::named(name) else {
+        return Err(FailureKind::Invalid.with(format!(
             "'{}' is no check: use a name that `kraftd status` prints in brackets",
             quote(name)
-        )
+        )));
     };
-    let check = Check::named(name).ok_or_else(unknown)?;
+
     let target = match target.map(|target| target.split_once('=')) {
         None => Target::All,
         Some(Some(("broker", id))) if !check.has(Trait::OfTopics) => {
@@ -77,7 +77,8 @@ fn rule(text: &str) -> Result<Rule, Failure> {
             Target::Topics(topics(pattern).ok_or_else(invalid)?)
         }
         Some(Some((kind @ ("broker" | "topic"), _))) => {
-            return Err(format!("{check} is not about single {kind}s").into());
+            let message = format!("{check} is not about single {kind}s");
+            return Err(FailureKind::Invalid.with(message));
         }
         Some(_) => return Err(invalid()),
     };

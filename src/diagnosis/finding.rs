@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use kraftd_core::types::Timestamp;
-use kraftd_core::types::format::clock;
 
 use super::checks::table::Check;
 use super::facts::condition::Condition;
@@ -50,6 +49,8 @@ pub struct Finding {
     pub since: Option<Since>,
     /// Starts with an ordinary word, and contains no age.
     pub text: String,
+    /// Whether `text` ends with the time of `since`, if that is known.
+    pub ends_with_since: bool,
     /// What it does to partitions, the worst first.
     pub effects: Vec<Effect>,
     /// What to do.
@@ -84,6 +85,7 @@ impl Finding {
             severity,
             since: None,
             text: text.into(),
+            ends_with_since: false,
             effects: Vec::new(),
             advice: advice.into(),
             remedies: Vec::new(),
@@ -114,10 +116,9 @@ impl Finding {
     }
 
     /// The start of the problem, if the text ends with it. A view can add the age there.
-    pub fn closing_time(&self, now: Timestamp) -> Option<Timestamp> {
-        let time = self.since?.time;
-        let ending = format!("{}.", clock(time, now));
-        self.text.ends_with(&ending).then_some(time)
+    pub fn closing_time(&self) -> Option<Timestamp> {
+        let since = self.since?;
+        self.ends_with_since.then_some(since.time)
     }
 
     /// Whether it counts for the verdict.

@@ -54,13 +54,12 @@ impl Fault {
     }
 
     fn sentence(&self, subject: &str, address: &str, now: Timestamp) -> String {
-        let (since, age) = (clock(self.since, now), duration(age_ms(self.since, now)));
-        let error = self
-            .error
-            .as_ref()
-            .map(|it| format!(": {it}"))
-            .unwrap_or_default();
-        let error = error.replace(&format!(": {address}:"), ":");
+        let since = clock(self.since, now);
+        let age = duration(age_ms(self.since, now));
+        let error = match &self.error {
+            Some(error) => format!(": {error}"),
+            None => String::new(),
+        };
         format!(
             "{subject} ({address}) is {} since {since} ({age}){error}.",
             self.state.label()

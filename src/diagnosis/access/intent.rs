@@ -1,6 +1,6 @@
 //! The permissions that a client needs for its work.
 
-use kraftd_common::Failure;
+use kraftd_common::{Failure, FailureKind};
 
 use super::{Operation, Resource};
 
@@ -22,6 +22,8 @@ impl<'a> Intent<'a> {
     /// Which words do not fit together.
     pub fn permissions(&self) -> Result<Vec<(Operation, Resource<'a>)>, Failure> {
         use Resource::{Group, Topic, TransactionalId};
+        let invalid = |message: &str| Err(FailureKind::Invalid.with(message));
+
         let main = match (
             self.operation,
             self.is_producer,
@@ -29,23 +31,24 @@ impl<'a> Intent<'a> {
             &self.resources[..],
         ) {
             (Some(operation), false, false, [only]) => return Ok(vec![(operation, *only)]),
-            (Some(_), false, false, _) => return Err("name exactly one resource".into()),
+            (Some(_), false, false, _) => return invalid("name exactly one resource"),
             (None, true, false, [Topic(_)] | [Topic(_), TransactionalId(_)]) => Operation::Write,
             (None, false, true, [Topic(_)] | [Topic(_), Group(_)]) => Operation::Read,
             (None, true, false, _) => {
-                return Err("a producer needs a topic, and may have a transactional id".into());
+                return invalid("a producer needs a topic, and may have a transactional id");
             }
             (None, false, true, _) => {
-                return Err("a consumer needs a topic, and may have a group".into());
+                return invalid("a consumer needs a topic, and may have a group");
             }
-            _ => return Err("give exactly one of operation, producer and consumer".into()),
+            _ => return invalid("give exactly one of operation, producer and consumer"),
         };
         if !self.has_principal {
-            return Err("name the principal of the client".into());
+            return invalid("name the principal of the client");
         }
+
         let resources = self.resources.iter();
         Ok(resources
-            .flat_map(|it| [(main, *it), (Operation::Describe, *it)])
+            .flat_map(|resource| [(main, *resource), (Operation::Describe, *resource)])
             .collect())
     }
 }

@@ -6,7 +6,7 @@ mod related;
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd_common::Failure;
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::security::authorize::{
     ALLOW, AuthorizerRules, Host, Reason, WILDCARD, decide, is_for, is_to, operation_name,
     pattern_name, permission_name, resource_name,
@@ -57,6 +57,8 @@ pub struct Answer {
     pub allowed: Option<bool>,
     /// The first line.
     pub reason: String,
+    /// Why one principal is allowed; `reason` is built from it.
+    grant: Option<Grant>,
     /// The further lines.
     pub notes: Vec<String>,
     /// Further lines, which no view leaves out.
@@ -66,6 +68,32 @@ pub struct Answer {
     /// The entries in these lines, the deciding one first.
     acls: Vec<Value>,
     principals: Vec<Value>,
+}
+
+/// What allows an operation to a principal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Grant {
+    SuperUser {
+        principal: String,
+    },
+    Acl {
+        citation: String,
+    },
+    /// `allow.everyone.if.no.acl.found`
+    NoAcl,
+}
+
+impl Grant {
+    /// The line of an answer, which starts with `first_word`.
+    fn line(&self, first_word: &str) -> String {
+        match self {
+            Self::SuperUser { principal } => format!("{first_word}: {principal} is a super user."),
+            Self::Acl { citation } => format!("{first_word} by: {citation}."),
+            Self::NoAcl => {
+                format!("{first_word}: the resource has no ACL, and the default allows everyone.")
+            }
+        }
+    }
 }
 
 impl Answer {
@@ -97,16 +125,19 @@ impl Answer {
 
     /// The answer if both permissions are needed: the first denial, or else doubt, decides.
     fn and(self, other: Self) -> Self {
-        let (mut first, second) = match Self::rank(other.allowed) < Self::rank(self.allowed) {
-            true => (other, self),
-            false => (self, other),
+        let (mut first, second) = if Self::rank(other.allowed) < Self::rank(self.allowed) {
+            (other, self)
+        } else {
+            (self, other)
         };
-        // An entry that allows an operation also allows DESCRIBE, so most lines repeat.
-        if first.allowed == second.allowed
-            && first.reason != second.reason
-            && first.allowed == Some(true)
+
+        // An entry that allows an operation also allows DESCRIBE, so most grants repeat. The first
+        // answer has the lower rank: if it allows, both do.
+        if first.allowed == Some(true)
+            && first.grant != second.grant
+            && let Some(grant) = &second.grant
         {
-            let note = second.reason.replacen("Allowed", "And", 1);
+            let note = grant.line("And");
             if !first.notes.contains(&note) {
                 first.notes.insert(0, note);
                 first.acls.extend(second.acls);
@@ -139,7 +170,10 @@ pub fn parse_principal(text: &str) -> Result<Principal, Failure> {
             name: name.to_owned(),
             token_authenticated: false,
         }),
-        _ => Err(format!("write the type too, as in User:{}", quote(text)).into()),
+        _ => {
+            let message = format!("write the type too, as in User:{}", quote(text));
+            Err(FailureKind::Invalid.with(message))
+        }
     }
 }
 
@@ -150,9 +184,12 @@ pub fn parse_principal(text: &str) -> Result<Principal, Failure> {
 pub fn parse_operation(text: &str) -> Result<Operation, Failure> {
     let plain = |name: &str| name.replace(['_', '-'], "").to_lowercase();
     let mut all = Operation::ALL.into_iter();
-    let found = all.find(|it| plain(operation_name(it.code())) == plain(text));
-    let names = || list(Operation::ALL.map(|it| format!("{it:?}")));
-    found.ok_or_else(|| format!("use one of {}", names()).into())
+    let found = all.find(|operation| plain(operation_name(operation.code())) == plain(text));
+
+    found.ok_or_else(|| {
+        let names = list(Operation::ALL.map(|operation| format!("{operation:?}")));
+        FailureKind::Invalid.with(format!("use one of {names}"))
+    })
 }
 
 /// Reads the value of `super.users`.
@@ -360,34 +397,35 @@ impl Question<'_> {
             allowed: outcome(range),
             ..Answer::default()
         };
-        let (who, operation) = (
-            quote(&principal.to_string()),
-            operation_name(self.operation.code()),
-        );
+        let who = quote(&principal.to_string());
+        let operation = operation_name(self.operation.code());
         let deciding = if answer.allowed == Some(true) {
             worst
         } else {
             best
         };
         let mut cite = |acl: &Acl| cite(acl, evidence, &mut answer.acls);
+
+        let mut allow = |grant: Grant| answer.grant.insert(grant).line("Allowed");
         answer.reason = match (answer.allowed, deciding) {
             (None, _) => BY_ADDRESS.to_owned(),
-            (_, Reason::SuperUser) => format!("Allowed: {who} is a super user."),
-            (Some(true), Reason::Entry(acl)) => format!("Allowed by: {}.", cite(acl)),
+            (_, Reason::SuperUser) => allow(Grant::SuperUser { principal: who }),
+            (Some(true), Reason::Entry(acl)) => allow(Grant::Acl {
+                citation: cite(acl),
+            }),
             (_, Reason::Entry(acl)) => format!("Denied by: {}.", cite(acl)),
-            (_, Reason::Default(true)) => {
-                "Allowed: the resource has no ACL, and the default allows everyone.".to_owned()
-            }
+            (_, Reason::Default(true)) => allow(Grant::NoAcl),
             _ if entries.is_empty() => "Denied: the resource has no ACL.".to_owned(),
             _ => format!("Denied: no ACL of the resource allows {operation} to {who}."),
         };
+
         let host = self.host.map(Host::new);
         for acl in entries
             .iter()
-            .filter(|it| is_for(it, principal) && !is_host_name(it))
+            .filter(|acl| is_for(acl, principal) && !is_host_name(acl))
         {
             let applies =
-                is_to(acl, self.operation) && host.as_ref().is_none_or(|it| it.is_in(acl));
+                is_to(acl, self.operation) && host.as_ref().is_none_or(|host| host.is_in(acl));
             let allows = acl.permission_type == ALLOW;
             let words = match (answer.allowed, deciding) {
                 (None, _) if applies => "It matches",
@@ -397,14 +435,15 @@ impl Question<'_> {
             };
             answer.notes.push(format!("{words}: {}.", cite(acl)));
         }
+
+        if answer.allowed != Some(false) {
+            return answer;
+        }
+        // A denial may come from an ACL that was meant to allow this, but has a mistake.
         let (kind, name) = self.resource.parts();
-        let all = evidence
-            .acls
-            .by_id()
-            .values()
-            .filter(|_| answer.allowed == Some(false));
-        let own = all.filter(|it| it.resource_type == kind && it.permission_type == ALLOW);
-        for acl in own.filter(|it| is_for(it, principal) && is_to(it, self.operation)) {
+        let all = evidence.acls.by_id().values();
+        let allowing = all.filter(|acl| acl.resource_type == kind && acl.permission_type == ALLOW);
+        for acl in allowing.filter(|acl| is_for(acl, principal) && is_to(acl, self.operation)) {
             let note =
                 mistake(acl, name).map(|why| format!("Never matches, as {why}: {}.", cite(acl)));
             answer.notes.extend(note);

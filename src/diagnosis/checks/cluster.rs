@@ -297,6 +297,7 @@ fn restarting(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
         let advice = "Unless you restarted it, its log or its platform says why it ends.";
         Some(Finding {
             since: Some(Since::exactly(time)),
+            ends_with_since: true,
             brokers: vec![id],
             remedies: vec![Action::Inspect(id).into()],
             ..Finding::advice(Check::BrokerRestarting, text, advice)
@@ -334,6 +335,7 @@ fn flapping(subject: &Subject<'_>) -> Vec<Finding> {
         let advice = "Check its garbage collection, its disk and its network.";
         Finding {
             since: Some(since),
+            ends_with_since: true,
             brokers: vec![shared.unwrap_or(follower)],
             ..Finding::advice(Check::Flapping, text, advice)
         }

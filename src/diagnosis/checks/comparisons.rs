@@ -133,6 +133,7 @@ fn transactions(subject: &Subject<'_>) -> Option<Finding> {
         the metadata does not show the result.";
     Some(Finding {
         since: Some(Since::exactly(time)),
+        ends_with_since: true,
         topics: vec![topic.shared_name()],
         ..Finding::advice(Check::TransactionsAtRisk, text, advice)
     })

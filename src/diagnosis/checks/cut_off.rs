@@ -64,6 +64,7 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32) -> Option<Finding> {
     );
     Some(Finding {
         since,
+        ends_with_since: true,
         brokers: vec![id],
         remedies: vec![Action::Inspect(id).into()],
         ..Finding::new(Check::BrokerCutOff, Severity::Degraded, text, advice)

@@ -65,6 +65,7 @@ pub(super) fn unclean(subject: &Subject<'_>) -> Option<Finding> {
         .timeline
         .endings
         .outcome(last.topic.id(), *index, last.time);
+    let ends_with_since = outcome.is_none();
     let outcome = outcome.map_or_else(String::new, |clause| format!(", in which {clause}"));
     let text = format!(
         "{} had an unclean election, which can lose acknowledged messages; the last was that of \
@@ -76,7 +77,10 @@ pub(super) fn unclean(subject: &Subject<'_>) -> Option<Finding> {
         "`kraftd history --topic {topic}` lists them. The return of a crashed last replica counts \
          as one. Tell the owners of the topics."
     );
-    let finding = Finding::advice(Check::RecentUncleanElection, text, &advice);
+    let finding = Finding {
+        ends_with_since,
+        ..Finding::advice(Check::RecentUncleanElection, text, &advice)
+    };
     Some(with_topics(subject, &found, finding))
 }
 

@@ -179,6 +179,7 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
     let text = format!("{what}{}.", Since::clause(since, subject.now));
     Finding {
         since,
+        ends_with_since: true,
         brokers: Vec::from_iter(broker),
         remedies: actions(subject, cause, lists)
             .into_iter()
@@ -409,7 +410,9 @@ fn broker_down(subject: &Subject<'_>, id: i32, lists: &Lists) -> Finding {
             ..Finding::new(check, Severity::Degraded, text, advice)
         }
     };
-    (finding.since, finding.brokers) = (since, vec![id]);
+    finding.since = since;
+    finding.ends_with_since = true;
+    finding.brokers = vec![id];
     finding
 }
 
@@ -502,6 +505,7 @@ fn silent_brokers(subject: &Subject<'_>) -> Vec<Finding> {
         let advice = "Check that it runs. Its partitions may be worse off than they are shown.";
         Finding {
             since,
+            ends_with_since: true,
             brokers: vec![id.0],
             remedies: vec![Action::Inspect(id.0).into()],
             ..Finding::new(Check::BrokerSilent, Severity::Degraded, text, advice)

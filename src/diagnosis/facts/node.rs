@@ -152,10 +152,7 @@ fn failure(connection: &Connection, address: &HostPort) -> Option<Reason> {
     Some(Reason::Failed(FailedCall {
         step: CallStep::Connect,
         is_expired: false,
-        error: connection
-            .error
-            .as_ref()?
-            .replace(&format!("{address}: "), ""),
+        error: connection.error.clone()?,
         address: address.to_string(),
     }))
 }

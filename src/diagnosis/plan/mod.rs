@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use foldhash::fast::FixedState;
 use indexmap::IndexSet;
-use kraftd_common::Failure;
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::configs::min_isr::Defaults;
 use kraftd_core::controller::safeguards::SafeguardPolicy;
 use kraftd_core::image::{Broker, FoundPartition, Image};
@@ -64,22 +64,19 @@ impl Move<'_> {
         let FoundPartition {
             topic,
             index,
-            state: it,
+            state,
         } = self.partition;
         let runs = |id: i32| image.broker(NodeId(id)).is_some_and(Broker::is_active);
-        match it
-            .replicas()
-            .iter()
-            .any(|id| runs(*id) && !it.isr().contains(id))
-        {
-            true => Err(format!(
+        let is_catching_up = |id: &i32| runs(*id) && !state.isr().contains(id);
+
+        if state.replicas().iter().any(is_catching_up) {
+            return Err(FailureKind::Invalid.with(format!(
                 "A reassignment may be moving {}. Wait until its replicas are in sync, or try \
                  again with DESCRIBE on the cluster while a controller leads.",
                 PartitionName::of(topic, index)
-            )
-            .into()),
-            false => Ok(()),
+            )));
         }
+        Ok(())
     }
 
     /// The number of new replicas.
@@ -275,7 +272,8 @@ pub(super) fn check_drain(
         Some((first, row)) if !placement.rows.iter().any(|it| it.is_changed) => {
             let usable = placement.nodes.iter().filter(|it| it.is_usable).count();
             let why = REASONS[reason(*first, row, &placement.nodes, row.replicas.len() > usable)];
-            Err(format!("{} {why}.", PartitionName::of(first.topic, first.index)).into())
+            let partition = PartitionName::of(first.topic, first.index);
+            Err(FailureKind::Invalid.with(format!("{partition} {why}.")))
         }
         _ => Ok(()),
     }
@@ -320,12 +318,13 @@ fn nodes(
     ids: &Ids,
     leaving: &[i32],
     request: Request<'_>,
-) -> Result<Vec<Node>, String> {
+) -> Result<Vec<Node>, Failure> {
     if let Some(id) = leaving.iter().find(|id| !ids.contains(*id)) {
-        return Err(format!(
+        return Err(FailureKind::Invalid.with(format!(
             "Broker {id} is not registered and has no replicas."
-        ));
+        )));
     }
+
     // Beside a single rack, an unregistered broker would count as a second one that no move keeps.
     let known = BTreeSet::from_iter(image.brokers().values().map(|broker| &broker.rack));
     let rack = |id: i32| {
@@ -353,14 +352,15 @@ fn nodes(
         }
     });
     let nodes = Vec::from_iter(nodes);
+
     // Its real rack may be that of another replica.
     let usable = nodes.iter().filter(|it| it.is_usable).map(|it| it.id);
     let without = Vec::from_iter(usable.filter(|id| rack(*id).is_none()));
     if !without.is_empty() && racks.len() > 1 {
-        return Err(format!(
+        return Err(FailureKind::Invalid.with(format!(
             "{} no rack, unlike the others. Set broker.rack, or pass --disable-rack-aware.",
             brokers_have(&without)
-        ));
+        )));
     }
     Ok(nodes)
 }

@@ -6,7 +6,7 @@ pub mod judge;
 pub(crate) mod mode;
 pub mod rights;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{form, list};
@@ -21,7 +21,10 @@ use super::finding::Finding;
 const SWITCH: &str = "Switch it to kraftd: see docs/guide/switch.md";
 
 /// A standing for each voter and each protection.
-pub struct Table(pub BTreeMap<NodeId, Vec<Standing>>);
+pub struct Table {
+    pub columns: BTreeMap<NodeId, Vec<Standing>>,
+    java_voters: BTreeSet<NodeId>,
+}
 
 /// The voters that lack some protections for one reason.
 pub struct Gap<'a> {
@@ -71,12 +74,27 @@ impl Table {
                 })
             }))
         };
+
         let ids = quorum.voters.iter().map(|voter| voter.key.id);
-        Self(ids.map(|id| (id, column(id))).collect())
+        // Only kraftd reports standings.
+        let mut java_voters = BTreeSet::from_iter(quorum.java_voters.iter().copied());
+        java_voters.retain(|id| !quorum.protections.contains_key(id));
+        Self {
+            columns: ids.map(|id| (id, column(id))).collect(),
+            java_voters,
+        }
+    }
+
+    /// The table of one voter that runs kraftd.
+    pub fn of_voter(id: NodeId, standings: Vec<Standing>) -> Self {
+        Self {
+            columns: [(id, standings)].into(),
+            java_voters: BTreeSet::new(),
+        }
     }
 
     fn row(&self, protection: Protection) -> impl Iterator<Item = (NodeId, &Standing)> {
-        self.0
+        self.columns
             .iter()
             .map(move |(id, column)| (*id, &column[protection as usize]))
     }
@@ -91,7 +109,7 @@ impl Table {
             let is_silent = column.iter().all(|own| own.force == Force::Unknown);
             has_declined(column) || self.is_java(*id) || is_silent
         };
-        self.0.values().any(has_declined) && self.0.iter().all(agrees)
+        self.columns.values().any(has_declined) && self.columns.iter().all(agrees)
     }
 
     /// A protection that is no default of the mode counts once any voter has it set.
@@ -141,13 +159,13 @@ impl Table {
     }
 
     fn is_java(&self, id: NodeId) -> bool {
-        self.0[&id].iter().all(|standing| standing.remedy == SWITCH)
+        self.java_voters.contains(&id)
     }
 
     /// Off if an expected protection is missing anywhere. Unused with Java's elections.
     pub fn force(&self) -> Force {
         match self.gaps().first().map(|gap| gap.example.force) {
-            _ if self.0.is_empty() => Force::Unknown,
+            _ if self.columns.is_empty() => Force::Unknown,
             Some(Force::Unknown) => Force::Unknown,
             Some(_) => Force::Off,
             None if self.has_java_mode() => Force::Unused,

@@ -74,17 +74,19 @@ impl Cost {
 
 impl Question<'_> {
     /// # Errors
-    /// A sentence if a node or the rack does not exist.
+    /// [`FailureKind::NotFound`] if a node or the rack does not exist.
     pub fn answer(&self, evidence: Evidence<'_>) -> Result<Answer, Failure> {
         let ids = self.ids(evidence);
         // The brokers do not know the controllers, so only the leader's report rules an id out.
         let lacks_voters =
             evidence.facts.source.broker_view().is_some() && evidence.quorum().voters.is_empty();
-        if let Some(doubt) = evidence.doubt.filter(|_| ids.is_err() && lacks_voters) {
+        if ids.is_err()
+            && lacks_voters
+            && let Some(doubt) = evidence.doubt
+        {
             return Ok(Answer::unknown(vec![doubt.to_owned()]));
         }
-        let nodes = ids.map_err(|why| FailureKind::NotFound.with(why))?;
-        Ok(self.answer_for(nodes, evidence))
+        Ok(self.answer_for(ids?, evidence))
     }
 
     fn answer_for(&self, nodes: BTreeSet<i32>, evidence: Evidence<'_>) -> Answer {
@@ -168,21 +170,28 @@ impl Question<'_> {
         lines
     }
 
-    fn ids(&self, evidence: Evidence<'_>) -> Result<BTreeSet<i32>, String> {
-        let (image, brokers) = (evidence.image, evidence.image.brokers().values());
+    fn ids(&self, evidence: Evidence<'_>) -> Result<BTreeSet<i32>, Failure> {
+        let image = evidence.image;
+        let not_found = |message: &str| Err(FailureKind::NotFound.with(message));
+
         match self.nodes {
             Nodes::Rack(name) => {
-                let racks = BTreeSet::from_iter(brokers.clone().flat_map(|it| it.rack.as_deref()));
-                let own = brokers.filter(|it| it.rack.as_deref() == Some(name));
-                match (racks.contains(name), racks.is_empty()) {
-                    (true, _) => Ok(own.map(|it| it.id.0).collect()),
-                    (_, true) => Err("No broker has a rack.".to_owned()),
-                    _ => Err(format!(
+                let brokers = image.brokers().values();
+                let racks = brokers.clone().filter_map(|broker| broker.rack.as_deref());
+                let racks = BTreeSet::from_iter(racks);
+                if racks.is_empty() {
+                    return not_found("No broker has a rack.");
+                }
+                if !racks.contains(name) {
+                    return not_found(&format!(
                         "No broker is in rack '{}'; the racks are {}.",
                         quote(name),
                         list(racks.into_iter().map(quote))
-                    )),
+                    ));
                 }
+
+                let in_rack = brokers.filter(|broker| broker.rack.as_deref() == Some(name));
+                Ok(in_rack.map(|broker| broker.id.0).collect())
             }
             Nodes::Ids(ids) => {
                 let is_known = |id: NodeId| {
@@ -191,10 +200,12 @@ impl Question<'_> {
                         || evidence.quorum().has_voter(id)
                         || image
                             .partitions()
-                            .any(|it| it.state.replicas().contains(&id.0))
+                            .any(|partition| partition.state.replicas().contains(&id.0))
                 };
                 match ids.iter().find(|id| !is_known(NodeId(**id))) {
-                    Some(id) => Err(format!("The cluster has no broker or controller {id}.")),
+                    Some(id) => {
+                        not_found(&format!("The cluster has no broker or controller {id}."))
+                    }
                     None => Ok(ids.iter().copied().collect()),
                 }
             }

@@ -1,6 +1,6 @@
 //! `kraftd elect` against a controller that compares nothing, and the advice that leads to it.
 
-use kraftd_common::Failure;
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::partitions::election::Election;
 use kraftd_core::image::FoundPartition;
 use kraftd_core::types::log_end::{Details, LogEnd, NoLogEnd};
@@ -139,7 +139,7 @@ impl Scene {
             .filter(|it| it.0 == number)
             .inspect(|it| it.1(&mut self.cluster));
         match self.killed_at == Some(number) {
-            true => Err("killed".into()),
+            true => Err(FailureKind::Invalid.with("killed")),
             false => Ok((self.refused_at == Some(number)).then(|| "no".to_owned())),
         }
     }

@@ -266,8 +266,7 @@ fn exempt_brokers_are_named_without_a_gap() {
         cluster.topic(name, &[replicas]);
         cluster.set(configs::TOPIC, name, UNCLEAN, "true");
     }
-    let table =
-        |cluster: &Cluster| Table([(NodeId(11), standings(cluster, Some(passed())))].into());
+    let table = |cluster: &Cluster| Table::of_voter(NodeId(11), standings(cluster, Some(passed())));
     assert_eq!(table(&cluster).force(), Force::On);
     let reason = table(&cluster).limits()[0].example.reason.clone();
     assert!(
