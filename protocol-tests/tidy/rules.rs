@@ -20,8 +20,9 @@ node: controller disk image raft records types
 
 config:
 storage: config
-auth: config
-net: auth config
+pki:
+auth: config pki
+net: auth config pki
 wire:
 server: auth config net wire
 

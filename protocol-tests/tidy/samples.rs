@@ -11,6 +11,7 @@ imports src/core/raft/a.rs | use crate::image::Image; | 1: `raft` must not impor
 imports src/core/types/ids.rs | \nfn f(x: crate::raft::Epoch) {} | 2: `types` must not
 imports src/core/image/mod.rs | use crate::{\n types::A,\n node::{B},\n}; | 1: `image` must not
 imports src/shell/wire/a.rs | use crate::net::Stream; | 1: `wire` must not import `net`
+imports src/shell/pki/a.rs | use crate::config::Scope; | 1: `pki` must not import `config`
 imports src/observer/http/a.rs | use crate::cli::A; | 1: `http` must not import `cli`
 imports src/observer/metadata/a.rs | use crate::observer::http::A; | 1: `metadata` must not
 imports src/core/raft/mod.rs | use kafka_protocol::messages; | 1: only `controller`,

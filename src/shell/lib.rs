@@ -7,8 +7,9 @@
 //! |---|---|
 //! | [`server`] | listeners, limits and dispatch; connections to controllers and brokers |
 //! | [`wire`] | Kafka's requests and responses as bytes, and the table of APIs |
-//! | [`net`] | plain and TLS streams, certificates, identity providers, Kubernetes' API |
+//! | [`net`] | plain and TLS streams, trust in certificates, identity providers, Kubernetes' API |
 //! | [`auth`] | SASL mechanisms and principals |
+//! | [`pki`] | the parsers of certificates, keystores and private keys; imports nothing here |
 //! | [`storage`] | the directory: segments, snapshots, syncs, checks at a start, backups |
 //! | [`config`] | reads and checks `server.properties` and JAAS; the core declares the keys |
 //!
@@ -21,6 +22,7 @@
 pub mod auth;
 pub mod config;
 pub mod net;
+pub mod pki;
 pub mod server;
 pub mod storage;
 #[cfg(test)]

@@ -10,7 +10,7 @@ use kraftd_core::types::{Timestamp, quote};
 use super::gssapi;
 use super::jaas::Entry;
 use super::mechanisms::{self, Mechanism};
-use super::{ClientExchange, oauth, plain, scram};
+use super::{ClientExchange, SaslClientError, oauth, plain, scram};
 use crate::config::{Finding, Scope, Severity};
 
 const MECHANISM: &str = "sasl.mechanism.controller.protocol";
@@ -126,9 +126,13 @@ impl ClientLogin {
     ///
     /// # Errors
     ///
-    /// A message without secrets if no credential is available now.
+    /// If no credential is available now.
     #[cfg_attr(not(feature = "gssapi"), expect(unused_variables))]
-    pub fn start(&self, host: &str, now: Timestamp) -> Result<Box<dyn ClientExchange>, String> {
+    pub fn start(
+        &self,
+        host: &str,
+        now: Timestamp,
+    ) -> Result<Box<dyn ClientExchange>, SaslClientError> {
         Ok(match &self.credential {
             Credential::Plain { name, password } => Box::new(plain::Client::new(name, password)),
             Credential::Scram {
@@ -161,7 +165,10 @@ fn user(scope: &Scope, entry: &Entry, findings: &mut Vec<Finding>) -> (String, S
             findings.push(super::jaas::hidden(
                 scope,
                 Severity::Unsupported,
-                &format!("has no {key}, so this node cannot log in at other controllers"),
+                &format!(
+                    "has no {key}, so this node cannot log in at {}",
+                    scope.peers()
+                ),
                 &format!("add the option {key}=\"...\""),
             ));
         }

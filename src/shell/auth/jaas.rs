@@ -6,7 +6,7 @@ use kraftd_core::types::quote;
 
 pub use crate::config::jaas::{Entry, parse};
 use crate::config::jaas::{KEY, PROPERTY};
-use crate::config::{Finding, Scope, Severity};
+use crate::config::{Finding, FindingKind, Scope, Severity};
 
 pub(super) const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 pub(super) const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
@@ -18,15 +18,10 @@ const OAUTH: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLog
 pub(super) fn find(scope: &Scope, name: &str, module: &str) -> Result<Entry, Finding> {
     let form = format!("{module} required KEY=\"VALUE\" ... ;");
     if let Some(text) = scope.own(KEY) {
-        let invalid = |rule: String| {
-            hidden(
-                scope,
-                Severity::Error,
-                &rule,
-                &format!("write it as: {form}"),
-            )
-        };
-        let entry = parse(&text.0).map_err(invalid)?;
+        let entry = parse(&text.0).map_err(|error| {
+            let fix = format!("write it as: {form}");
+            hidden(scope, Severity::Error, &format!("{error:#}"), &fix)
+        })?;
         if entry.module != module {
             let rule =
                 format!("{name} needs another login module; Java plugins do not run in kraftd");
@@ -35,25 +30,35 @@ pub(super) fn find(scope: &Scope, name: &str, module: &str) -> Result<Entry, Fin
         }
         return Ok(entry);
     }
+
     if let Some(section) = scope.jaas_section() {
-        let entries = section.entries.as_ref().map_err(|rule| {
-            let fix = match section.is_readable {
-                true => format!("write each section as: NAME {{ {form} }};"),
-                false => format!("correct -D{PROPERTY}"),
+        let entries = section.entries.as_ref().map_err(|error| {
+            let fix = if section.is_readable {
+                format!("write each section as: NAME {{ {form} }};")
+            } else {
+                format!("correct -D{PROPERTY}")
             };
-            hidden(scope, Severity::Error, rule, &fix)
+            hidden(scope, Severity::Error, &format!("{error:#}"), &fix)
         })?;
         return merge(scope, entries, name, module);
     }
+
     let others = match scope.set(KEY) {
         Some(_) => format!("; {} is not read for it", scope.name_of(KEY)),
         None => String::new(),
     };
+    let place = if scope.is_client() {
+        ""
+    } else {
+        " on this listener"
+    };
     Err(Finding {
         severity: Severity::Error,
+        kind: FindingKind::Authentication,
+        origin: None,
         key: format!("{}{KEY}", scope.prefix()),
         value: None,
-        rule: format!("is not set, and {name} needs a JAAS entry on this listener{others}"),
+        rule: format!("is not set, and {name} needs a JAAS entry{place}{others}"),
         fix: format!(
             "set it to \"{module} required ... ;\", or name a JAAS file with \
              KAFKA_OPTS=-D{PROPERTY}=FILE"
@@ -99,6 +104,8 @@ fn merge(scope: &Scope, entries: &[Entry], name: &str, module: &str) -> Result<E
 pub(super) fn hidden(scope: &Scope, severity: Severity, rule: &str, fix: &str) -> Finding {
     Finding {
         severity,
+        kind: FindingKind::Authentication,
+        origin: None,
         key: scope.name_of(KEY),
         value: scope.own(KEY).map(|_| "[hidden]".to_owned()),
         rule: rule.to_owned(),

@@ -10,7 +10,7 @@ use kraftd_core::types::scram::ScramMechanism;
 use super::gssapi;
 use super::jaas::{self, Entry, hidden};
 use super::{Credentials, ServerExchange, oauth, plain, scram};
-use crate::config::{Finding, Scope, Severity};
+use crate::config::{Finding, FindingKind, Scope, Severity};
 
 const ENABLED: &str = "sasl.enabled.mechanisms";
 
@@ -26,23 +26,13 @@ pub(super) enum Mechanism {
 
 impl Mechanism {
     /// Finds a mechanism by name. The error is the violated rule and its fix.
-    fn find(name: &str) -> Result<Self, (String, &'static str)> {
+    fn find(name: &str) -> Option<Self> {
         match name {
-            "PLAIN" => Ok(Self::Plain),
-            oauth::MECHANISM => Ok(Self::OauthBearer),
+            "PLAIN" => Some(Self::Plain),
+            oauth::MECHANISM => Some(Self::OauthBearer),
             #[cfg(feature = "gssapi")]
-            gssapi::MECHANISM => Ok(Self::Gssapi),
-            #[cfg(not(feature = "gssapi"))]
-            "GSSAPI" => Err((
-                "GSSAPI (Kerberos) is not part of this build".to_owned(),
-                "use another mechanism, or build kraftd with the cargo feature gssapi",
-            )),
-            _ => ScramMechanism::named(name).map(Self::Scram).ok_or_else(|| {
-                (
-                    format!("'{}' is not a mechanism of Kafka", quote(name)),
-                    "use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI, in capitals",
-                )
-            }),
+            gssapi::MECHANISM => Some(Self::Gssapi),
+            _ => ScramMechanism::named(name).map(Self::Scram),
         }
     }
 
@@ -142,6 +132,8 @@ impl Mechanisms {
         if names.is_empty() {
             findings.push(Finding {
                 severity: Severity::Unsupported,
+                kind: FindingKind::Authentication,
+                origin: None,
                 key: scope.name_of(ENABLED),
                 value: Some(String::new()),
                 rule: "no client can log in without a mechanism".to_owned(),
@@ -264,8 +256,25 @@ impl Offer {
 /// Finds the mechanism `name`, a value of `key`.
 pub(super) fn find(scope: &Scope, key: &str, name: &str) -> Result<Mechanism, Finding> {
     let is_set = scope.set(key).is_some();
-    Mechanism::find(name).map_err(|(rule, fix)| Finding {
+    if let Some(mechanism) = Mechanism::find(name) {
+        return Ok(mechanism);
+    }
+
+    let (rule, fix) = if name == "GSSAPI" {
+        (
+            "GSSAPI (Kerberos) is not part of this build".to_owned(),
+            "use another mechanism, or build kraftd with the cargo feature gssapi",
+        )
+    } else {
+        (
+            format!("'{}' is not a mechanism of Kafka", quote(name)),
+            "use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI, in capitals",
+        )
+    };
+    Err(Finding {
         severity: Severity::Unsupported,
+        kind: FindingKind::Authentication,
+        origin: None,
         key: scope.name_of(key),
         value: is_set.then(|| quote(name)),
         rule: if is_set {
@@ -300,6 +309,8 @@ pub(super) fn entry(
 pub(super) fn plugin(scope: &Scope, key: &str, builtin: &str, class: &str) -> Option<Finding> {
     (class != builtin).then(|| Finding {
         severity: Severity::Unsupported,
+        kind: FindingKind::Authentication,
+        origin: None,
         key: scope.name_of(key),
         value: Some(quote(class)),
         rule: "is a Java plugin, which cannot run in kraftd".to_owned(),

@@ -2,12 +2,12 @@
 //! exchanges take and return tokens of bytes.
 
 pub(crate) mod client;
+mod error;
 #[cfg(feature = "gssapi")]
 pub mod gssapi;
 pub mod jaas;
 pub(crate) mod mechanisms;
 pub mod oauth;
-pub(crate) mod pkcs;
 mod plain;
 mod random;
 mod scram;
@@ -17,6 +17,7 @@ pub(crate) mod tests;
 use std::fmt;
 
 pub use client::ClientLogin;
+pub use error::{AccountName, SaslClientError, SaslServerError};
 use kraftd_core::image::ScramCredential;
 use kraftd_core::types::scram::ScramMechanism;
 use kraftd_core::types::{Principal, Timestamp};
@@ -57,14 +58,16 @@ pub struct LoginError {
     /// the mechanism.
     pub message: Option<String>,
     /// The reason for the log. It never contains a secret.
-    pub reason: String,
+    pub reason: SaslServerError,
 }
 
 impl fmt::Display for LoginError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.reason)
+        self.reason.fmt(f)
     }
 }
+
+impl std::error::Error for LoginError {}
 
 /// The client side of one login.
 pub trait ClientExchange: Send {
@@ -72,8 +75,8 @@ pub trait ClientExchange: Send {
     /// send; `None` when the exchange is complete and the server has authenticated itself.
     ///
     /// # Errors
-    /// A message without secrets if the server rejected the login or failed to authenticate itself.
-    fn step(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, String>;
+    /// If the server rejected the login or failed to authenticate itself.
+    fn step(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, SaslClientError>;
 }
 
 /// Credentials in the cluster's metadata.

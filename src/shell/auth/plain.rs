@@ -5,11 +5,14 @@ use std::fmt;
 use std::sync::Arc;
 
 use hmac::{Hmac, KeyInit, Mac};
-use kraftd_core::types::{Principal, Timestamp, quote};
+use kraftd_core::types::{Principal, Timestamp};
 use sha2::Sha256;
 
 use super::jaas::Entry;
-use super::{ClientExchange, Login, LoginError, ServerExchange, ServerStep, random};
+use super::{
+    AccountName, ClientExchange, Login, LoginError, SaslClientError, SaslServerError,
+    ServerExchange, ServerStep, random,
+};
 
 const USER_PREFIX: &str = "user_";
 
@@ -71,42 +74,41 @@ impl ServerExchange for Server {
         // Java stops counting at four.
         let parts: Vec<_> = text.split('\0').take(4).collect();
         let [authorization, name, password] = parts[..] else {
-            let count = parts.len();
-            let message = format!("Invalid SASL/PLAIN response: expected 3 tokens, got {count}");
-            return Err(LoginError {
-                reason: message.clone(),
-                message: Some(message),
-            });
+            let reason = SaslServerError::PlainTokenCount { count: parts.len() };
+            let message = Some(reason.to_string());
+            return Err(LoginError { message, reason });
         };
-        let fail = |sentence: &str, reason: String| LoginError {
-            message: Some(format!("Authentication failed: {sentence}")),
+
+        let fail = |java_message: &str, reason| LoginError {
+            message: Some(format!("Authentication failed: {java_message}")),
             reason,
         };
+        let account = AccountName::User(name.to_owned());
         if name.is_empty() {
-            let sentence = "username not specified";
-            return Err(fail(sentence, sentence.to_owned()));
+            return Err(fail("username not specified", SaslServerError::PlainNoUser));
         }
-        let user = quote(name);
         if password.is_empty() {
-            let reason = format!("no password for user '{user}'");
+            let reason = SaslServerError::PlainNoPassword(account);
             return Err(fail("password not specified", reason));
         }
-        let reason = match self.0.check(name, password) {
-            Some(true) => None,
-            Some(false) => Some(format!("wrong password for user '{user}'")),
-            None => Some(format!("unknown user '{user}'")),
-        };
-        if let Some(reason) = reason {
-            return Err(fail("Invalid username or password", reason));
+
+        // Only the log shows whether the user exists.
+        let invalid = |reason| Err(fail("Invalid username or password", reason));
+        match self.0.check(name, password) {
+            Some(true) => {}
+            Some(false) => return invalid(SaslServerError::WrongPassword(account)),
+            None => return invalid(SaslServerError::UnknownUser(account)),
         }
+
         if !authorization.is_empty() && authorization != name {
-            let sentence = "Client requested an authorization id that is different from username";
-            let reason = format!(
-                "user '{user}' requested the authorization id '{}'",
-                quote(authorization)
-            );
-            return Err(fail(sentence, reason));
+            let message = "Client requested an authorization id that is different from username";
+            let requested = authorization.to_owned();
+            return Err(fail(
+                message,
+                SaslServerError::PlainAuthorizationId { account, requested },
+            ));
         }
+
         let principal = Principal {
             name: name.to_owned(),
             ..Principal::default()
@@ -133,7 +135,7 @@ impl Client {
 }
 
 impl ClientExchange for Client {
-    fn step(&mut self, _: &[u8]) -> Result<Option<Vec<u8>>, String> {
+    fn step(&mut self, _: &[u8]) -> Result<Option<Vec<u8>>, SaslClientError> {
         Ok(self.token.take())
     }
 }
@@ -214,7 +216,7 @@ mod tests {
 
     #[test]
     fn log_contains_user_but_no_password() {
-        let reason = |token: &[u8]| log_in(token).unwrap_err().reason;
+        let reason = |token: &[u8]| log_in(token).unwrap_err().to_string();
         assert_eq!(reason(b"\0ann\0Tea"), "wrong password for user 'ann'");
         assert_eq!(reason(b"\0b\nb\0Tea"), "unknown user 'b\\nb'");
         assert_eq!(format!("{:?}", users()), r#"{"ann", "zoë"}"#);

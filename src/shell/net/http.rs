@@ -5,6 +5,7 @@ use std::io;
 use std::pin::pin;
 use std::time::Duration;
 
+use anyhow::anyhow;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
@@ -16,9 +17,10 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+pub use super::http_error::{HttpError, TransportError};
 use crate::auth::oauth::{HttpUrl, Proxies, Proxy, Trust};
 use crate::config::Scope;
-use crate::net::{Stream, Tls};
+use crate::net::{Stream, Tls, TlsConfigError};
 
 /// The maximum size of a response or file; Kafka's limit for key sets.
 pub(super) const BYTES_MAX: usize = 512 * 1024;
@@ -82,8 +84,8 @@ pub struct Answer {
 /// Reads the trust store for `url`; `None` if it needs none.
 ///
 /// # Errors
-/// A message with the option to correct.
-pub fn load_tls(url: &HttpUrl, trust: &Trust) -> Result<Option<Tls>, String> {
+/// The findings, which name the option to correct.
+pub fn load_tls(url: &HttpUrl, trust: &Trust) -> Result<Option<Tls>, TlsConfigError> {
     let tls = url.is_tls.then(|| Tls::client(&Scope::of(trust.0.clone())));
     tls.transpose()
 }
@@ -94,36 +96,48 @@ impl Client {
         url: &HttpUrl,
         trust: &Trust,
         [connect_timeout, read_timeout]: [Duration; 2],
-    ) -> Result<Self, String> {
-        let (url, trust) = (url.clone(), trust.clone());
+    ) -> anyhow::Result<Self> {
+        let url = url.clone();
+        let trust = trust.clone();
         let tls = tokio::task::spawn_blocking(move || load_tls(&url, &trust)).await;
         Ok(Self {
-            tls: tls.map_err(|_| "this node is stopping".to_owned())??,
+            tls: tls.map_err(|_| anyhow!("this node is stopping"))??,
             connect_timeout,
             read_timeout,
         })
     }
 
     /// # Errors
-    /// A message without secrets if there is no complete response.
-    pub async fn send(&self, url: &HttpUrl, mut call: Call) -> Result<Answer, String> {
+    /// If there is no complete response.
+    pub async fn send(&self, url: &HttpUrl, mut call: Call) -> Result<Answer, HttpError> {
         let mut url = url.clone();
         for _ in 0..=REDIRECTS_MAX {
-            let proxy = call.proxies.select(url.is_tls, &url.host);
-            let proxy = proxy.map_err(|rule| format!("{url} {rule}"))?;
+            let Ok(proxy) = call.proxies.select(url.is_tls, &url.host) else {
+                return Err(HttpError::SocksProxy { url });
+            };
             let source = match proxy {
                 Some(proxy) => format!("{url} through the proxy {proxy}"),
                 None => url.to_string(),
             };
+
             let response = self.send_once(&url, proxy, &call).await;
-            let response = response.map_err(|reason| format!("{source}: {reason}"))?;
-            let Some(next) = redirect(&url, &response).filter(|_| call.follows_redirects) else {
+            let response = response.map_err(|cause| HttpError::Transport {
+                target: source.clone(),
+                cause,
+            })?;
+            let next = if call.follows_redirects {
+                redirect(&url, &response)
+            } else {
+                None
+            };
+            let Some(next) = next else {
                 return Ok(Answer {
                     status: response.status(),
                     body: response.into_body(),
                     source,
                 });
             };
+
             if call.form.is_some() && response.status() != StatusCode::TEMPORARY_REDIRECT {
                 // Java continues with a GET without body and credentials.
                 (call.form, call.authorization) = (None, None);
@@ -133,7 +147,10 @@ impl Client {
             }
             url = next;
         }
-        Err(format!("{url}: more than {REDIRECTS_MAX} redirects"))
+        Err(HttpError::TooManyRedirects {
+            url,
+            limit: REDIRECTS_MAX,
+        })
     }
 
     async fn send_once(
@@ -141,40 +158,47 @@ impl Client {
         url: &HttpUrl,
         proxy: Option<&Proxy>,
         call: &Call,
-    ) -> Result<Response<Bytes>, String> {
+    ) -> Result<Response<Bytes>, TransportError> {
         let connect = timeout(self.connect_timeout, self.connect(url, proxy));
-        let stream = connect
-            .await
-            .map_err(|_| late("connection", self.connect_timeout))??;
+        let stream = connect.await.map_err(|_| TransportError::ConnectTimeout {
+            limit: self.connect_timeout,
+        })??;
+
         let request = request(url, proxy.is_some() && !url.is_tls, call)?;
         let exchange = timeout(self.read_timeout, exchange(stream, request, call.bytes_max));
         exchange
             .await
-            .map_err(|_| late("complete response", self.read_timeout))?
+            .map_err(|_| TransportError::ResponseTimeout {
+                limit: self.read_timeout,
+            })?
     }
 
-    async fn connect(&self, url: &HttpUrl, proxy: Option<&Proxy>) -> Result<Stream, String> {
-        let (host, port) = proxy.map_or((&url.host, url.port), |it| (&it.host, it.port));
+    async fn connect(
+        &self,
+        url: &HttpUrl,
+        proxy: Option<&Proxy>,
+    ) -> Result<Stream, TransportError> {
+        let (host, port) = proxy.map_or((&url.host, url.port), |proxy| (&proxy.host, proxy.port));
         let tcp = TcpStream::connect((host.as_str(), port)).await;
-        let mut tcp = tcp.map_err(|error| format!("no connection: {error}"))?;
+        let mut tcp = tcp.map_err(|cause| TransportError::Connect { cause })?;
         if proxy.is_some() && url.is_tls {
             open_tunnel(&mut tcp, url).await?;
         }
+
         match &self.tls {
-            Some(tls) if url.is_tls => tls.connect(tcp, &url.host).await,
+            Some(tls) if url.is_tls => {
+                let stream = tls.connect(tcp, &url.host).await;
+                stream.map_err(|cause| TransportError::Handshake { cause })
+            }
             // Redirects keep the scheme.
-            _ if url.is_tls => Err("no TLS for this URL".to_owned()),
+            _ if url.is_tls => Err(TransportError::TlsMissing),
             _ => Ok(Stream::Plain(tcp)),
         }
     }
 }
 
-fn late(what: &str, limit: Duration) -> String {
-    format!("no {what} within {} ms", limit.as_millis())
-}
-
 /// Makes the proxy at the other end of `tcp` connect to the host of `url`.
-async fn open_tunnel(tcp: &mut TcpStream, url: &HttpUrl) -> Result<(), String> {
+async fn open_tunnel(tcp: &mut TcpStream, url: &HttpUrl) -> Result<(), TransportError> {
     let mut target = url.authority();
     if url.port == 443 {
         target += ":443";
@@ -182,19 +206,25 @@ async fn open_tunnel(tcp: &mut TcpStream, url: &HttpUrl) -> Result<(), String> {
     let request = Request::connect(target)
         .header(header::HOST, url.authority())
         .header(header::USER_AGENT, AGENT)
-        .body(Full::default());
-    let request = request.map_err(|error| error.to_string())?;
+        .body(Full::default())?;
+
     match exchange(tcp, request, BYTES_MAX).await?.status() {
         status if status.is_success() => Ok(()),
-        status => Err(format!("the proxy's response to CONNECT is {status}")),
+        status => Err(TransportError::TunnelRefused { status }),
     }
 }
 
-fn request(url: &HttpUrl, is_for_proxy: bool, call: &Call) -> Result<Request<Full<Bytes>>, String> {
-    let target = match is_for_proxy {
-        true => format!("http://{}{}", url.authority(), url.target),
-        false => url.target.clone(),
+fn request(
+    url: &HttpUrl,
+    is_for_proxy: bool,
+    call: &Call,
+) -> Result<Request<Full<Bytes>>, TransportError> {
+    let target = if is_for_proxy {
+        format!("http://{}{}", url.authority(), url.target)
+    } else {
+        url.target.clone()
     };
+
     let mut request = Request::builder()
         .uri(target)
         .header(header::HOST, url.authority())
@@ -211,7 +241,7 @@ fn request(url: &HttpUrl, is_for_proxy: bool, call: &Call) -> Result<Request<Ful
             .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded"),
     };
     let body = Full::new(call.form.clone().unwrap_or_default());
-    request.body(body).map_err(|error| error.to_string())
+    Ok(request.body(body)?)
 }
 
 /// Sends one request on a new connection and returns the response.
@@ -219,17 +249,17 @@ async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     request: Request<Full<Bytes>>,
     bytes_max: usize,
-) -> Result<Response<Bytes>, String> {
+) -> Result<Response<Bytes>, TransportError> {
     let connection = http1::Builder::new()
         .title_case_headers(true)
         .max_headers(HEADERS_MAX)
         .allow_obsolete_multiline_headers_in_responses(true)
         .ignore_invalid_headers_in_responses(true)
         .handshake(TokioIo::new(stream));
-    let (mut sender, connection) = connection.await.map_err(|it| invalid(&it))?;
+    let (mut sender, connection) = connection.await?;
     let mut response = pin!(async {
         let response = sender.send_request(request).await;
-        read_body(response.map_err(|it| invalid(&it))?, bytes_max).await
+        read_body(response?, bytes_max).await
     });
     tokio::select! {
         response = &mut response => response,
@@ -241,7 +271,7 @@ async fn exchange(
 async fn read_body(
     response: Response<Incoming>,
     bytes_max: usize,
-) -> Result<Response<Bytes>, String> {
+) -> Result<Response<Bytes>, TransportError> {
     let (head, mut body) = response.into_parts();
     let has_length = [header::CONTENT_LENGTH, header::TRANSFER_ENCODING]
         .iter()
@@ -252,10 +282,10 @@ async fn read_body(
             Ok(frame) => frame.into_data().unwrap_or_default(),
             // Many servers end such a body without TLS's close_notify.
             Err(error) if !has_length && is_end_of_stream(&error) => break,
-            Err(error) => return Err(invalid(&error)),
+            Err(error) => return Err(error.into()),
         };
         if bytes.len() + data.len() > bytes_max {
-            return Err(format!("the response has more than {bytes_max} bytes"));
+            return Err(TransportError::ResponseTooLarge { bytes_max });
         }
         bytes.extend_from_slice(&data);
     }
@@ -265,13 +295,6 @@ async fn read_body(
 fn is_end_of_stream(error: &hyper::Error) -> bool {
     let cause = error.source().and_then(|it| it.downcast_ref::<io::Error>());
     cause.is_some_and(|it| it.kind() == io::ErrorKind::UnexpectedEof)
-}
-
-fn invalid(error: &hyper::Error) -> String {
-    match error.source() {
-        Some(cause) => format!("no valid response: {error}: {cause}"),
-        None => format!("no valid response: {error}"),
-    }
 }
 
 /// The redirect that Java follows: one to a URL with the same scheme.

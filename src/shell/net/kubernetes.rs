@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use anyhow::{Context as _, anyhow, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use hyper::StatusCode;
 use hyper::header::HeaderValue;
 use kraftd_core::types::quote;
 use serde_json::Value;
 
-use super::http::{Answer, Call, Client};
+use super::http::{Answer, Call, Client, HttpError};
 use super::tls::Tls;
 use crate::auth::oauth::HttpUrl;
 use crate::config::providers::kubernetes::{Data, Kind, Object, is_name};
@@ -24,34 +26,50 @@ const BYTES_MAX: usize = 3 << 20;
 /// For the connection, and again for the response.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Why a response of the API server has no data. `object` is as in "the Secret NAMESPACE/NAME".
+#[derive(Debug, thiserror::Error)]
+enum ApiError {
+    #[error("the response of {server} is not {object}")]
+    InvalidBody { server: String, object: String },
+    #[error("Kubernetes at {server} rejects the token of this pod's service account")]
+    Unauthorized { server: String },
+    #[error("Kubernetes denies this pod's service account the verb get on {object}")]
+    Forbidden { object: String },
+    #[error("{object} does not exist in Kubernetes")]
+    NotFound { object: String },
+    #[error("Kubernetes at {server} responds with {status}")]
+    OtherStatus { server: String, status: StatusCode },
+}
+
 /// Reads an object. Blocks.
 ///
 /// # Errors
-/// A sentence without secrets. It names the object only if the object is the cause.
-pub fn get(object: &Object) -> Result<Data, String> {
+/// An error without secrets. It names the object only if the object is the cause.
+pub fn get(object: &Object) -> anyhow::Result<Data> {
     let server = server()?;
     let namespace = match &object.namespace {
         Some(namespace) => namespace.clone(),
         None => own_namespace()?,
     };
-    let kind = format!("{:?}", object.kind);
-    let (folder, name) = (kind.to_lowercase() + "s", &object.name);
-    let url = format!("{server}/api/v1/namespaces/{namespace}/{folder}/{name}");
-    let answer = send(&url).map_err(|reason| {
-        let reason = reason.strip_prefix(&format!("{url}: ")).unwrap_or(&reason);
-        format!("cannot use the API server of Kubernetes at {server}: {reason}")
-    })?;
-    let name = format!("the {kind} {namespace}/{name}");
-    Err(match answer.status.as_u16() {
-        200 => {
-            let data = decode(object.kind, &answer.body);
-            return data.ok_or_else(|| format!("the response of {server} is not {name}"));
-        }
-        401 => format!("Kubernetes at {server} rejects the token of this pod's service account"),
-        403 => format!("Kubernetes denies this pod's service account the verb get on {name}"),
-        404 => format!("{name} does not exist in Kubernetes"),
-        _ => format!("Kubernetes at {server} responds with {}", answer.status),
-    })
+
+    let Object { kind, name, .. } = object;
+    let resource = format!("{kind:?}s").to_lowercase();
+    let url = format!("{server}/api/v1/namespaces/{namespace}/{resource}/{name}");
+    let answer = send(&url)
+        .with_context(|| format!("cannot use the API server of Kubernetes at {server}"))?;
+
+    let object = format!("the {kind:?} {namespace}/{name}");
+    let error = match answer.status {
+        StatusCode::OK => match decode(*kind, &answer.body) {
+            Some(data) => return Ok(data),
+            None => ApiError::InvalidBody { server, object },
+        },
+        StatusCode::UNAUTHORIZED => ApiError::Unauthorized { server },
+        StatusCode::FORBIDDEN => ApiError::Forbidden { object },
+        StatusCode::NOT_FOUND => ApiError::NotFound { object },
+        status => ApiError::OtherStatus { server, status },
+    };
+    Err(error.into())
 }
 
 /// Whether this process runs under Kubernetes, which sets the variable in every container.
@@ -64,76 +82,83 @@ fn variable(name: &str) -> Option<String> {
 }
 
 /// There is no default: the token must reach no other server.
-fn server() -> Result<String, String> {
-    let host = variable(HOST).ok_or_else(|| {
+fn server() -> anyhow::Result<String> {
+    let host = variable(HOST).with_context(|| {
         format!("{HOST} is not set, so this is no pod and the API server of Kubernetes is unknown")
     })?;
     let port = variable("KUBERNETES_SERVICE_PORT").unwrap_or_else(|| "443".to_owned());
-    let (host, port) = (quote(&host), quote(&port));
-    Ok(match host.contains(':') && !host.starts_with('[') {
-        true => format!("https://[{host}]:{port}"),
-        false => format!("https://{host}:{port}"),
-    })
-}
 
-/// Reads a file of the service account, or the file that the variable `other` names.
-fn account_file(name: &str, other: Option<&str>) -> Result<String, String> {
-    let path = other
-        .and_then(variable)
-        .unwrap_or_else(|| format!("{ACCOUNT}/{name}"));
-    let text = read_text(Path::new(&path)).map_err(|why| {
-        // The variable may hold the token itself by mistake.
-        let path = other
-            .filter(|it| variable(it).is_some())
-            .map_or(path, |it| format!("the file in {it}"));
-        format!("{path} cannot be read: {why}")
-    })?;
-    Ok(text.trim().to_owned())
-}
-
-fn own_namespace() -> Result<String, String> {
-    let name = variable("KUBERNETES_NAMESPACE").map_or_else(|| account_file("namespace", None), Ok);
-    let name = name.map_err(|why| format!("the variable names no namespace, and {why}"))?;
-    match is_name(&name) {
-        true => Ok(name),
-        false => Err(format!(
-            "the pod's namespace \"{}\" is invalid",
-            quote(&name)
-        )),
+    let host = quote(&host);
+    let port = quote(&port);
+    if host.contains(':') && !host.starts_with('[') {
+        Ok(format!("https://[{host}]:{port}"))
+    } else {
+        Ok(format!("https://{host}:{port}"))
     }
 }
 
+/// Reads a file of the service account, or the file that the variable `other` names.
+fn account_file(name: &str, other: Option<&str>) -> anyhow::Result<String> {
+    let default = format!("{ACCOUNT}/{name}");
+    let (path, shown) = match other.zip(other.and_then(variable)) {
+        // The variable may hold the token itself by mistake.
+        Some((other, path)) => (path, format!("the file in {other}")),
+        None => (default.clone(), default),
+    };
+
+    let text = read_text(Path::new(&path));
+    let text = text.map_err(|error| anyhow!("{shown} cannot be read: {error:#}"))?;
+    Ok(text.trim().to_owned())
+}
+
+fn own_namespace() -> anyhow::Result<String> {
+    let name = variable("KUBERNETES_NAMESPACE").map_or_else(|| account_file("namespace", None), Ok);
+    let name = name.map_err(|error| anyhow!("the variable names no namespace, and {error:#}"))?;
+    ensure!(
+        is_name(&name),
+        "the pod's namespace \"{}\" is invalid",
+        quote(&name)
+    );
+    Ok(name)
+}
+
 /// Reads the files each time, since Kubernetes renews the token.
-fn send(url: &str) -> Result<Answer, String> {
+fn send(url: &str) -> anyhow::Result<Answer> {
     let token = account_file("token", Some("KUBERNETES_AUTH_SERVICEACCOUNT_TOKEN"))?;
     let ca = account_file("ca.crt", Some("KUBERNETES_CERTS_CA_FILE"))?;
+
     let mut bearer = HeaderValue::try_from(format!("Bearer {token}"))
-        .map_err(|_| "the token's file has several lines")?;
+        .map_err(|_| anyhow!("the token's file has several lines"))?;
     bearer.set_sensitive(true);
-    let trust = [
-        ("ssl.truststore.type", "PEM".to_owned()),
-        ("ssl.truststore.certificates", ca),
-    ];
-    let trust = Scope::of(trust.map(|(key, text)| (key.to_owned(), text)).into());
-    let client = Client {
-        tls: Some(
-            Tls::client(&trust).map_err(|_| "the CA's file has no valid certificate in PEM")?,
-        ),
-        connect_timeout: TIMEOUT,
-        read_timeout: TIMEOUT,
-    };
     let call = Call {
         authorization: Some(bearer),
         bytes_max: BYTES_MAX,
         ..Call::default()
     };
-    let url = HttpUrl::parse(url).map_err(|_| "this is not a valid address")?;
+
+    let trust = [
+        ("ssl.truststore.type", "PEM".to_owned()),
+        ("ssl.truststore.certificates", ca),
+    ];
+    let trust = Scope::of(trust.map(|(key, text)| (key.to_owned(), text)).into());
+    // The findings would name `ssl.*` configs, which the operator has not set.
+    let tls = Tls::client(&trust)
+        .map_err(|_| anyhow!("the CA's file has no valid certificate in PEM"))?;
+    let client = Client {
+        tls: Some(tls),
+        connect_timeout: TIMEOUT,
+        read_timeout: TIMEOUT,
+    };
+
+    let url = HttpUrl::parse(url).map_err(|_| anyhow!("this is not a valid address"))?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
-        .build();
-    runtime
-        .map_err(|it| it.to_string())?
-        .block_on(client.send(&url, call))
+        .build()?;
+    match runtime.block_on(client.send(&url, call)) {
+        // Without the URL, all objects have the same error while the server is unreachable.
+        Err(HttpError::Transport { cause, .. }) => Err(cause.into()),
+        result => Ok(result?),
+    }
 }
 
 fn decode(kind: Kind, body: &[u8]) -> Option<Data> {

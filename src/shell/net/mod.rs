@@ -3,6 +3,7 @@
 pub mod aside;
 mod clock;
 pub mod http;
+mod http_error;
 pub mod kubernetes;
 pub mod oauth;
 mod stream;
@@ -10,4 +11,4 @@ mod tls;
 
 pub use self::clock::wall_clock;
 pub use self::stream::Stream;
-pub use self::tls::{Expiry, SelfTest, Tls, Urgency, fuzz};
+pub use self::tls::{AcceptError, Expiry, SelfTest, Tls, TlsConfigError, Urgency, fuzz};

@@ -315,12 +315,12 @@ async fn handshake(
             let why = "the peer closed it before the TLS handshake";
             return Err(Closing::Quiet(why.to_owned()));
         }
-        let accepted = tls.accept(stream).await.map_err(Closing::Garbage);
+        let accepted = tls.accept(stream).await;
         // Other checks send a line of text.
         if accepted.is_err() && CLIENT_FIRST_BYTES.contains(&first[0]) {
             METRICS.count_failed_login();
         }
-        accepted
+        accepted.map_err(|error| Closing::Garbage(error.to_string()))
     };
     let accepted = tokio::select! {
         accepted = timeout(HANDSHAKE_TIME_MAX, accept) => accepted,

@@ -221,7 +221,10 @@ impl LoginState {
                          with SASL mechanism {mechanism}"
                     )
                 }),
-                reason: format!("login with {mechanism} failed: {}", OneLine(&reason)),
+                reason: format!(
+                    "login with {mechanism} failed: {}",
+                    OneLine(&reason.to_string())
+                ),
             }),
         }
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::login::SaslListener;
 use crate::auth::oauth::{MECHANISM as OAUTHBEARER, TokenSource, Validator};
 use crate::auth::{ClientLogin, Credentials, Mechanisms};
+use crate::config::client::ClientNames;
 use crate::config::{Config, Endpoint, Finding};
 use crate::net::{SelfTest, Tls, oauth};
 
@@ -32,6 +33,8 @@ pub(crate) struct ListenerSecurity {
 pub struct Outgoing {
     pub tls: Option<Tls>,
     pub login: Option<Arc<ClientLogin>>,
+    /// Where an operator changes these configs, for messages.
+    pub names: ClientNames,
 }
 
 impl std::fmt::Debug for Security {

@@ -1,4 +1,6 @@
-//! What the tests of several modules share.
+//! What the tests of several modules share, and the tests that span modules.
+
+mod secrets;
 
 use std::io::Write as _;
 

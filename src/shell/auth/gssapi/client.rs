@@ -6,9 +6,10 @@ use libgssapi::name::Name;
 use libgssapi::oid::{GSS_MECH_KRB5, GSS_NT_HOSTBASED_SERVICE};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-use super::{Identity, NO_LAYER, acquire, sentence};
-use crate::auth::ClientExchange;
+use super::error::GssapiError;
+use super::{Identity, NO_LAYER, acquire};
 use crate::auth::jaas::Entry;
+use crate::auth::{ClientExchange, SaslClientError};
 use crate::config::{Finding, Scope};
 
 /// The client side of GSSAPI with its settings.
@@ -47,7 +48,13 @@ enum Exchange {
 }
 
 impl ClientExchange for Exchange {
-    fn step(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, String> {
+    fn step(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, SaslClientError> {
+        self.advance(challenge).map_err(SaslClientError::Gssapi)
+    }
+}
+
+impl Exchange {
+    fn advance(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, GssapiError> {
         match std::mem::replace(self, Self::Over) {
             Self::Start { principal, service } => {
                 let context = wait_for(|| connect(&principal, &service))?;
@@ -55,44 +62,38 @@ impl ClientExchange for Exchange {
             }
             Self::Tickets(context) => self.proceed(context, Some(challenge)),
             Self::Offer(mut context) => {
-                let offer = context
-                    .unwrap(challenge)
-                    .map_err(|error| sentence(&error))?;
+                let offer = context.unwrap(challenge)?;
                 if offer.len() != 4 || offer[0] & NO_LAYER == 0 {
-                    return Err("the server requires a security layer of GSSAPI".to_owned());
+                    return Err(GssapiError::ServerRequiresLayer);
                 }
-                let choice = context.wrap(false, &[NO_LAYER, 0, 0, 0]);
-                let choice = choice.map_err(|error| sentence(&error))?;
+                let choice = context.wrap(false, &[NO_LAYER, 0, 0, 0])?;
                 *self = Self::Last;
                 Ok(Some(choice.to_vec()))
             }
             Self::Last if challenge.is_empty() => Ok(None),
-            Self::Last => Err("the server sent a token after the end of the exchange".to_owned()),
-            Self::Over => Err("the exchange is over".to_owned()),
+            Self::Last => Err(GssapiError::TokenAfterEnd),
+            Self::Over => Err(GssapiError::ExchangeOver),
         }
     }
-}
 
-impl Exchange {
     fn proceed(
         &mut self,
         mut context: ClientCtx,
         challenge: Option<&[u8]>,
-    ) -> Result<Option<Vec<u8>>, String> {
-        let token = wait_for(|| context.step(challenge, None));
-        let token = token.map_err(|error| sentence(&error))?;
-        *self = match context.is_complete() {
-            true => Self::Offer(context),
-            false => Self::Tickets(context),
+    ) -> Result<Option<Vec<u8>>, GssapiError> {
+        let token = wait_for(|| context.step(challenge, None))?;
+        *self = if context.is_complete() {
+            Self::Offer(context)
+        } else {
+            Self::Tickets(context)
         };
-        Ok(Some(token.map(|it| it.to_vec()).unwrap_or_default()))
+        Ok(Some(token.map(|bytes| bytes.to_vec()).unwrap_or_default()))
     }
 }
 
-fn connect(principal: &str, service: &str) -> Result<ClientCtx, String> {
-    let tickets = acquire(principal, CredUsage::Initiate).map_err(|error| sentence(&error))?;
-    let target = Name::new(service.as_bytes(), Some(GSS_NT_HOSTBASED_SERVICE));
-    let target = target.map_err(|error| sentence(&error))?;
+fn connect(principal: &str, service: &str) -> Result<ClientCtx, GssapiError> {
+    let tickets = acquire(principal, CredUsage::Initiate)?;
+    let target = Name::new(service.as_bytes(), Some(GSS_NT_HOSTBASED_SERVICE))?;
     // As in Java: the server signs its offer of layers, which authenticates it.
     let flags = CtxFlags::GSS_C_INTEG_FLAG;
     Ok(ClientCtx::new(

@@ -5,21 +5,21 @@
 //! variables that the process must have.
 
 mod client;
+mod error;
 mod names;
 mod server;
 
 use std::path::Path;
 
 pub(super) use client::Initiator;
-use kraftd_core::types::quote;
+pub use error::GssapiError;
 use libgssapi::credential::{Cred, CredUsage};
-use libgssapi::error::Error;
 use libgssapi::name::Name;
 use libgssapi::oid::{GSS_MECH_KRB5, GSS_NT_KRB5_PRINCIPAL, GSS_NT_USER_NAME, OidSet};
 pub(super) use server::Acceptor;
 
 use super::jaas::{self, Entry, hidden};
-use crate::config::{Config, Finding, Scope, Severity, jvm};
+use crate::config::{Config, Finding, FindingKind, Scope, Severity, jvm};
 
 /// The name of the mechanism.
 pub(super) const MECHANISM: &str = "GSSAPI";
@@ -37,18 +37,25 @@ const NO_LAYER: u8 = 1;
 #[must_use]
 pub fn environment(config: &Config) -> Vec<(&'static str, String)> {
     let names = config.controller_listener_names.iter();
-    let keytab = names.into_iter().find_map(|name| {
-        let scope = config.scope(name).for_mechanism(MECHANISM);
+    environment_of(&Vec::from_iter(names.map(|name| config.scope(name))))
+}
+
+/// Like [`environment`], for the first of `scopes` whose JAAS entry names a keytab.
+#[must_use]
+pub fn environment_of(scopes: &[Scope]) -> Vec<(&'static str, String)> {
+    let keytab = scopes.iter().find_map(|scope| {
+        let scope = scope.for_mechanism(MECHANISM);
         keytab(&jaas::find(&scope, MECHANISM, jaas::KERBEROS).ok()?)
     });
     let Some(keytab) = keytab else {
         return Vec::new();
     };
+
     let mut variables: Vec<_> = KEYTABS.map(|name| (name, keytab.clone())).into();
     // Keeps tickets in memory.
     variables.push((TICKETS, "MEMORY:kraftd".to_owned()));
     let file = jvm::options().property("java.security.krb5.conf");
-    variables.extend(file.map(|it| ("KRB5_CONFIG", it.to_owned())));
+    variables.extend(file.map(|path| ("KRB5_CONFIG", path.to_owned())));
     variables
 }
 
@@ -103,6 +110,8 @@ impl Identity {
             ("", "") => {
                 return Err(vec![Finding {
                     severity: Severity::Error,
+                    kind: FindingKind::Authentication,
+                    origin: None,
                     key: scope.name_of(SERVICE),
                     value: None,
                     rule: "is required for GSSAPI".to_owned(),
@@ -124,27 +133,23 @@ impl Identity {
 }
 
 /// The keys or tickets of a principal.
-fn acquire(principal: &str, usage: CredUsage) -> Result<Cred, Error> {
+fn acquire(principal: &str, usage: CredUsage) -> Result<Cred, GssapiError> {
     let name = Name::new(principal.as_bytes(), Some(GSS_NT_KRB5_PRINCIPAL))?;
     let mechanisms = OidSet::singleton(GSS_MECH_KRB5)?;
-    Cred::acquire(Some(&name), None, usage, Some(&mechanisms))
+    Ok(Cred::acquire(Some(&name), None, usage, Some(&mechanisms))?)
 }
 
 /// The realm of names without one.
-fn default_realm() -> Result<String, String> {
-    let name = Name::new(b"x", Some(GSS_NT_USER_NAME));
-    let name = name.and_then(|name| name.canonicalize(Some(GSS_MECH_KRB5)));
-    let name = text(&name.map_err(|error| sentence(&error))?)?;
-    let realm = name.split_once('@').map(|(_, realm)| realm.to_owned());
-    realm.ok_or_else(|| "the Kerberos configuration has no default realm".to_owned())
+fn default_realm() -> Result<String, GssapiError> {
+    // The library completes a name without a realm.
+    let name = Name::new(b"x", Some(GSS_NT_USER_NAME))?;
+    let name = text(&name.canonicalize(Some(GSS_MECH_KRB5))?)?;
+
+    let (_, realm) = name.split_once('@').ok_or(GssapiError::NoDefaultRealm)?;
+    Ok(realm.to_owned())
 }
 
-fn text(name: &Name) -> Result<String, String> {
-    let text = name.display_name().map_err(|error| sentence(&error))?;
-    String::from_utf8(text.to_vec()).map_err(|_| "the principal is not UTF-8".to_owned())
-}
-
-/// An error of the library on one line.
-fn sentence(error: &Error) -> String {
-    quote(&error.to_string())
+fn text(name: &Name) -> Result<String, GssapiError> {
+    let text = name.display_name()?;
+    String::from_utf8(text.to_vec()).map_err(|_| GssapiError::PrincipalNotUtf8)
 }

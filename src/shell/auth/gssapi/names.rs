@@ -42,25 +42,48 @@ enum Part {
     Group(usize),
 }
 
+/// A rule that Kafka rejects. The message is a predicate of the config.
+#[derive(Debug, thiserror::Error)]
+#[error("has the invalid rule '{}': {problem}", quote(.text))]
+pub(super) struct InvalidRule {
+    text: String,
+    problem: RuleProblem,
+}
+
+/// Why a rule is invalid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+enum RuleProblem {
+    #[error("it does not have the syntax of Kafka's rules")]
+    Syntax,
+    #[error("its regular expression is not supported")]
+    UnsupportedRegex,
+    #[error("it has a number that is too large")]
+    NumberTooLarge,
+    #[error("it has a '$' without the number of a part")]
+    InvalidReference,
+}
+
 const RULE: &str = r"(?x)^(?: DEFAULT | RULE:\[(\d+):([^\]]*)\] (?:\(([^)]*)\))?
     (?:s/([^/]*)/([^/]*)/(g)?)? /? ([LU])? )$";
 
 impl Rules {
     /// # Errors
     /// The invalid rule and the reason.
-    pub(super) fn parse(rules: &[String], realm: &str) -> Result<Self, String> {
-        let syntax = Regex::new(RULE).map_err(|error| error.to_string())?;
-        let parse = |text: &String| {
-            let found = syntax
-                .captures(text)
-                .ok_or("it does not have the syntax of Kafka's rules");
+    pub(super) fn parse(texts: &[String], realm: &str) -> Result<Self, InvalidRule> {
+        let syntax = Regex::new(RULE).expect("RULE is a constant, valid regular expression");
+
+        let mut rules = Vec::new();
+        for text in texts {
+            let found = syntax.captures(text).ok_or(RuleProblem::Syntax);
             let rule = found.and_then(|found| Rule::new(&found));
-            rule.map_err(|reason| format!("has the invalid rule '{}': {reason}", quote(text)))
-        };
-        Ok(Self {
-            realm: realm.to_owned(),
-            rules: rules.iter().map(parse).collect::<Result<_, _>>()?,
-        })
+            rules.push(rule.map_err(|problem| InvalidRule {
+                text: text.clone(),
+                problem,
+            })?);
+        }
+
+        let realm = realm.to_owned();
+        Ok(Self { realm, rules })
     }
 
     /// The short name of a principal (`NAME[/HOST]@REALM`); `None` if no rule yields one.
@@ -81,19 +104,18 @@ impl Rules {
 }
 
 impl Rule {
-    fn new(found: &Captures<'_>) -> Result<Self, &'static str> {
-        const REGEX: &str = "its regular expression is not supported";
+    fn new(found: &Captures<'_>) -> Result<Self, RuleProblem> {
         let group = |at| found.get(at).map(|it| it.as_str());
         let (Some(components), Some(format)) = (group(1), group(2)) else {
             return Ok(Self::Default);
         };
         let components = components
             .parse()
-            .map_err(|_| "it has a number that is too large")?;
+            .map_err(|_| RuleProblem::NumberTooLarge)?;
         let condition = group(3).map(|text| Regex::new(&format!("^(?:{text})$")));
         let substitution = match (group(4), group(5)) {
             (Some(from), Some(to)) => {
-                let from = Regex::new(from).map_err(|_| REGEX)?;
+                let from = Regex::new(from).map_err(|_| RuleProblem::UnsupportedRegex)?;
                 Some(Substitution {
                     to: parts(to, from.captures_len() - 1, true)?,
                     from,
@@ -105,7 +127,9 @@ impl Rule {
         Ok(Self::Format(Format {
             components,
             format: parts(format, components, false)?,
-            condition: condition.transpose().map_err(|_| REGEX)?,
+            condition: condition
+                .transpose()
+                .map_err(|_| RuleProblem::UnsupportedRegex)?,
             substitution,
             case: match group(7) {
                 Some("L") => Some(str::to_lowercase),
@@ -174,7 +198,7 @@ fn write<'a>(out: &mut String, parts: &[Part], group: impl Fn(usize) -> Option<&
 
 /// Splits `$1` from the text around it. In a replacement, `\` escapes the next letter, and a number
 /// ends before the digit that would exceed the number of groups.
-fn parts(text: &str, groups: usize, is_replacement: bool) -> Result<Vec<Part>, &'static str> {
+fn parts(text: &str, groups: usize, is_replacement: bool) -> Result<Vec<Part>, RuleProblem> {
     let mut parts = Vec::new();
     let mut plain = String::new();
     let mut letters = text.chars().peekable();
@@ -192,7 +216,7 @@ fn parts(text: &str, groups: usize, is_replacement: bool) -> Result<Vec<Part>, &
                     letters.next();
                 }
                 let number = number.filter(|it| *it <= groups);
-                let number = number.ok_or("it has a '$' without the number of a part")?;
+                let number = number.ok_or(RuleProblem::InvalidReference)?;
                 parts.push(Part::Text(std::mem::take(&mut plain)));
                 parts.push(Part::Group(number));
             }
@@ -218,7 +242,7 @@ mod tests {
         "@TEST.LOCAL",
     ];
 
-    fn parse(rules: &[&str]) -> Result<Rules, String> {
+    fn parse(rules: &[&str]) -> Result<Rules, InvalidRule> {
         let rules: Vec<String> = rules.iter().map(|it| (*it).to_owned()).collect();
         Rules::parse(&rules, "TEST.LOCAL")
     }
@@ -305,7 +329,7 @@ mod tests {
             "RULE:[1:$1]s/a/$1/",
             "RULE:[1:$1]s/a/$/",
         ] {
-            let error = parse(&[rule]).unwrap_err();
+            let error = parse(&[rule]).unwrap_err().to_string();
             assert!(error.starts_with("has the invalid rule"), "{rule}: {error}");
         }
     }

@@ -12,17 +12,47 @@ use uuid::Uuid;
 
 use super::claims::{Claims, Jwt, decode};
 use super::endpoint::check_allowed;
-use crate::auth::pkcs::passwords::{self, Locked};
+use super::error::TokenError;
 use crate::config::jvm::Options;
 use crate::config::report::Report;
 use crate::config::{Scope, Secret, Severity};
+use crate::pki::{self, DecryptError};
 
 const PREFIX: &str = "sasl.oauthbearer.assertion.";
 const ALLOWED_FILES: &str = "org.apache.kafka.sasl.oauthbearer.allowed.files";
-const NO_KEY: &str = "has no private key in PKCS#8 PEM form";
 
-/// Reads a file. An error is the end of a sentence about the file.
-pub(super) type ReadFile = fn(&Path) -> Result<Vec<u8>, String>;
+/// Reads a file. The message of an error is a predicate of the file.
+pub(super) type ReadFile = fn(&Path) -> anyhow::Result<Vec<u8>>;
+
+/// A file for an assertion is unusable. The error holds no part of its content.
+#[derive(Debug, thiserror::Error)]
+#[error("the file {} of {PREFIX}{config} {problem}", .path.display())]
+pub struct AssertionError {
+    path: PathBuf,
+    /// The config that names the file, without [`PREFIX`].
+    config: &'static str,
+    problem: FileProblem,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum FileProblem {
+    #[error("{0:#}")]
+    Unreadable(anyhow::Error),
+    #[error("is no JWT: {0}")]
+    NotJwt(TokenError),
+    #[error("has no private key in PKCS#8 PEM form")]
+    NoKey,
+    #[error("is encrypted, but no passphrase is set")]
+    NoPassphrase,
+    #[error("{0}")]
+    Decryption(DecryptError),
+    #[error("has no key for {0:?}: RS256 needs RSA from 2048 bits, ES256 P-256")]
+    WrongKeyType(Algorithm),
+    #[error("is not a JSON object")]
+    TemplateNotObject,
+    #[error("has a '{name}' that is not a JSON object")]
+    TemplatePartNotObject { name: &'static str },
+}
 
 /// The source of assertions. Its files are read for each assertion, so they can be replaced.
 #[derive(Clone)]
@@ -97,12 +127,12 @@ impl Assertion {
     }
 
     /// # Errors
-    /// A sentence that names the invalid file and its key.
-    pub(super) fn create(&self, now: Timestamp, read: ReadFile) -> Result<String, String> {
+    /// If one of the files is unusable.
+    pub(super) fn create(&self, now: Timestamp, read: ReadFile) -> Result<String, AssertionError> {
         match self {
             Self::Signed(signer) => signer.create(now, read),
             Self::File(path) => load("file", path, read, |text| {
-                Jwt::parse(text.trim()).map_err(|rule| format!("is no JWT: {rule}"))?;
+                Jwt::parse(text.trim()).map_err(FileProblem::NotJwt)?;
                 Ok(text.trim().to_owned())
             }),
         }
@@ -110,24 +140,31 @@ impl Assertion {
 }
 
 fn load<T>(
-    name: &str,
+    config: &'static str,
     path: &Path,
     read: ReadFile,
-    parse: impl FnOnce(&str) -> Result<T, String>,
-) -> Result<T, String> {
-    let value = read(path).and_then(|bytes| parse(&String::from_utf8_lossy(&bytes)));
-    value.map_err(|rule| format!("the file {} of {PREFIX}{name} {rule}", path.display()))
+    parse: impl FnOnce(&str) -> Result<T, FileProblem>,
+) -> Result<T, AssertionError> {
+    let bytes = read(path).map_err(FileProblem::Unreadable);
+    let value = bytes.and_then(|bytes| parse(&String::from_utf8_lossy(&bytes)));
+    value.map_err(|problem| AssertionError {
+        path: path.to_owned(),
+        config,
+        problem,
+    })
 }
 
 impl Signer {
     /// As in Kafka, the template replaces configured claims, and the times replace both.
-    fn create(&self, now: Timestamp, read: ReadFile) -> Result<String, String> {
-        let (mut header, mut claims) = (Claims::new(), self.claims.clone());
+    fn create(&self, now: Timestamp, read: ReadFile) -> Result<String, AssertionError> {
+        let mut header = Claims::new();
+        let mut claims = self.claims.clone();
         if let Some(path) = &self.template {
             let [more_header, more_claims] = load("template.file", path, read, template)?;
             header.extend(more_header);
             claims.extend(more_claims);
         }
+
         header.insert("alg".into(), json!(self.algorithm));
         header.insert("typ".into(), json!("JWT"));
         let now = now.0 / 1000;
@@ -137,47 +174,52 @@ impl Signer {
         if self.has_id {
             claims.insert("jti".into(), json!(Uuid::new_v4().to_string()));
         }
-        let parts = [header, claims].map(|it| URL_SAFE_NO_PAD.encode(Value::from(it).to_string()));
+
+        let parts =
+            [header, claims].map(|part| URL_SAFE_NO_PAD.encode(Value::from(part).to_string()));
         let signed = parts.join(".");
         let sign = |pem: &str| self.sign(&signed, pem);
         let signature = load("private.key.file", &self.key, read, sign)?;
         Ok(format!("{signed}.{signature}"))
     }
 
-    fn sign(&self, message: &str, pem: &str) -> Result<String, String> {
-        let is_encrypted = pem.contains("BEGIN ENCRYPTED");
+    fn sign(&self, message: &str, pem: &str) -> Result<String, FileProblem> {
         // As in Kafka, the lines BEGIN and END are optional.
         let section = pem.split("PRIVATE KEY-----").nth(1).unwrap_or(pem);
-        let der = decode(section.split_once("-----").map_or(section, |it| it.0)).ok_or(NO_KEY)?;
+        let body = section
+            .split_once("-----")
+            .map_or(section, |(body, _)| body);
+        let der = decode(body).ok_or(FileProblem::NoKey)?;
+
         let der = match &self.passphrase {
-            None if is_encrypted => return Err("is encrypted, but no passphrase is set".into()),
+            None if pem.contains("BEGIN ENCRYPTED") => return Err(FileProblem::NoPassphrase),
             None => der,
             Some(passphrase) => {
-                passwords::decrypt_key(&der, &passphrase.0).map_err(|it| match it {
-                    Locked::Unsupported => passwords::UNSUPPORTED,
-                    _ => "is not encrypted with the configured passphrase",
+                pki::decrypt_key(&der, &passphrase.0).map_err(|error| match error {
+                    // A key that is not encrypted at all looks like a corrupt one.
+                    DecryptError::Damaged => FileProblem::Decryption(DecryptError::Password),
+                    other => FileProblem::Decryption(other),
                 })?
             }
         };
-        let info = PrivateKeyInfoRef::try_from(&der[..]).map_err(|_| NO_KEY)?;
+
+        let info = PrivateKeyInfoRef::try_from(&der[..]).map_err(|_| FileProblem::NoKey)?;
         let key = match self.algorithm {
             Algorithm::ES256 => EncodingKey::from_ec_der(&der),
             _ => EncodingKey::from_rsa_der(info.private_key.as_bytes()),
         };
-        let algorithm = self.algorithm;
-        jsonwebtoken::crypto::sign(message.as_bytes(), &key, algorithm).map_err(|_| {
-            format!("has no key for {algorithm:?}: RS256 needs RSA from 2048 bits, ES256 P-256")
-        })
+        jsonwebtoken::crypto::sign(message.as_bytes(), &key, self.algorithm)
+            .map_err(|_| FileProblem::WrongKeyType(self.algorithm))
     }
 }
 
 /// The header and the claims in a template.
-fn template(text: &str) -> Result<[Claims; 2], String> {
-    let whole: Claims = serde_json::from_str(text).map_err(|_| "is not a JSON object")?;
-    let part = |name: &str| match whole.get(name) {
+fn template(text: &str) -> Result<[Claims; 2], FileProblem> {
+    let whole: Claims = serde_json::from_str(text).map_err(|_| FileProblem::TemplateNotObject)?;
+    let part = |name: &'static str| match whole.get(name) {
         None | Some(Value::Null) => Ok(Claims::new()),
         Some(Value::Object(members)) => Ok(members.clone()),
-        Some(_) => Err(format!("has a '{name}' that is not a JSON object")),
+        Some(_) => Err(FileProblem::TemplatePartNotObject { name }),
     };
     Ok([part("header")?, part("payload")?])
 }

@@ -5,6 +5,8 @@ use base64::alphabet::URL_SAFE;
 use base64::engine::general_purpose::{GeneralPurpose, NO_PAD};
 use serde_json::{Map, Value};
 
+use super::error::{ClaimProblem, TokenError};
+
 pub(super) type Claims = Map<String, Value>;
 
 /// A token whose signature is not verified yet.
@@ -20,14 +22,14 @@ pub(super) struct Jwt<'a> {
 impl<'a> Jwt<'a> {
     /// # Errors
     /// The violated rule, without any part of the token.
-    pub(super) fn parse(token: &'a str) -> Result<Self, String> {
+    pub(super) fn parse(token: &'a str) -> Result<Self, TokenError> {
         let parts: Vec<&str> = token.splitn(4, '.').collect();
         let [header, claims, signature] = parts[..] else {
-            return Err("the token does not have three parts".to_owned());
+            return Err(TokenError::NotThreeParts);
         };
         Ok(Self {
-            header: object(header).ok_or("the token's header is not a valid JSON object")?,
-            claims: object(claims).ok_or("the token's claims are not a valid JSON object")?,
+            header: object(header).ok_or(TokenError::MalformedHeader)?,
+            claims: object(claims).ok_or(TokenError::MalformedClaims)?,
             signed: &token[..header.len() + 1 + claims.len()],
             signature,
         })
@@ -83,11 +85,11 @@ fn count_members(value: &Value) -> usize {
 ///
 /// # Errors
 /// If the claim has another type.
-pub(super) fn text<'a>(claims: &'a Claims, name: &str) -> Result<Option<&'a str>, String> {
+pub(super) fn text<'a>(claims: &'a Claims, name: &str) -> Result<Option<&'a str>, TokenError> {
     match claims.get(name) {
         None | Some(Value::Null) => Ok(None),
         Some(Value::String(text)) => Ok(Some(text)),
-        Some(_) => Err(format!("the claim '{name}' is not a text")),
+        Some(_) => Err(TokenError::claim(name, ClaimProblem::NotText)),
     }
 }
 
@@ -98,11 +100,11 @@ pub(super) fn text<'a>(claims: &'a Claims, name: &str) -> Result<Option<&'a str>
 pub(super) fn number<'a>(
     claims: &'a Claims,
     name: &str,
-) -> Result<Option<&'a serde_json::Number>, String> {
+) -> Result<Option<&'a serde_json::Number>, TokenError> {
     match claims.get(name) {
         None | Some(Value::Null) => Ok(None),
         Some(Value::Number(number)) => Ok(Some(number)),
-        Some(_) => Err(format!("the claim '{name}' is not a number")),
+        Some(_) => Err(TokenError::claim(name, ClaimProblem::NotNumber)),
     }
 }
 
@@ -110,16 +112,16 @@ pub(super) fn number<'a>(
 ///
 /// # Errors
 /// If the claim is not a number, before 1970, or out of range in milliseconds.
-pub(super) fn seconds(claims: &Claims, name: &str) -> Result<Option<i64>, String> {
+pub(super) fn seconds(claims: &Claims, name: &str) -> Result<Option<i64>, TokenError> {
     let Some(number) = number(claims, name)? else {
         return Ok(None);
     };
     let seconds = number
         .as_i64()
-        .or_else(|| number.as_f64().map(|it| it as i64));
-    match seconds.filter(|it| *it >= 0 && it.checked_mul(1000).is_some()) {
+        .or_else(|| number.as_f64().map(|seconds| seconds as i64));
+    match seconds.filter(|seconds| *seconds >= 0 && seconds.checked_mul(1000).is_some()) {
         Some(seconds) => Ok(Some(seconds)),
-        None => Err(format!("the claim '{name}' is out of range")),
+        None => Err(TokenError::claim(name, ClaimProblem::OutOfRange)),
     }
 }
 
@@ -127,10 +129,10 @@ pub(super) fn seconds(claims: &Claims, name: &str) -> Result<Option<i64>, String
 ///
 /// # Errors
 /// If it is missing or blank.
-pub(super) fn subject(claims: &Claims, name: &str) -> Result<String, String> {
+pub(super) fn subject(claims: &Claims, name: &str) -> Result<String, TokenError> {
     let subject = text(claims, name)?.map(str::trim).unwrap_or_default();
     if subject.is_empty() {
-        return Err(format!("the claim '{name}' is missing or blank"));
+        return Err(TokenError::claim(name, ClaimProblem::Blank));
     }
     Ok(subject.to_owned())
 }

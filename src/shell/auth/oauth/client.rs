@@ -10,13 +10,14 @@ use kraftd_core::types::Timestamp;
 
 use super::claims::{self, Jwt};
 use super::endpoint::Endpoint;
+use super::error::TokenError;
 use super::login::{self, Unsecured};
 use super::message;
 use super::refresh::Refresh;
 use super::request::{Grant, Request};
 use super::signed::claim_name;
-use crate::auth::ClientExchange;
 use crate::auth::jaas::Entry;
+use crate::auth::{ClientExchange, SaslClientError};
 use crate::config::jvm::{self, Options};
 use crate::config::report::Report;
 use crate::config::{Finding, Scope, Severity};
@@ -112,8 +113,13 @@ impl TokenSource {
                 (None, "extension_")
             }
         };
-        let extensions = login::extensions(options, prefix).unwrap_or_else(|rule| {
-            report.add_hidden(Severity::Error, JAAS, &rule, "correct the option");
+        let extensions = login::extensions(options, prefix).unwrap_or_else(|error| {
+            report.add_hidden(
+                Severity::Error,
+                JAAS,
+                &error.to_string(),
+                "correct the option",
+            );
             BTreeMap::new()
         });
         let principal_claim = match &origin {
@@ -137,13 +143,14 @@ impl TokenSource {
     ///
     /// # Errors
     /// If there is no token, or it has expired.
-    pub fn start(self: &Arc<Self>, now: Timestamp) -> Result<Box<dyn ClientExchange>, String> {
+    pub fn start(
+        self: &Arc<Self>,
+        now: Timestamp,
+    ) -> Result<Box<dyn ClientExchange>, SaslClientError> {
         let token = self.current.load_full();
-        let token = token.ok_or("this node has no OAUTHBEARER token yet")?;
+        let token = token.ok_or(SaslClientError::NoToken)?;
         if token.expires <= now {
-            return Err(
-                "this node's OAUTHBEARER token has expired, and no new one is available".into(),
-            );
+            return Err(SaslClientError::TokenExpired);
         }
         let first = message::first(&token.text, &self.extensions);
         Ok(Box::new(Exchange::Start(first)))
@@ -153,20 +160,24 @@ impl TokenSource {
     ///
     /// # Errors
     /// If the token is invalid or expired; the old one remains in use.
-    pub fn accept(&self, token: &str, now: Timestamp, chance: f64) -> Result<(), String> {
+    pub fn accept(&self, token: &str, now: Timestamp, chance: f64) -> Result<(), TokenError> {
         let text = token.trim();
         if text.len() > TOKEN_BYTES_MAX {
-            return Err(format!("the token has more than {TOKEN_BYTES_MAX} bytes"));
+            return Err(TokenError::TooLarge {
+                bytes_max: TOKEN_BYTES_MAX,
+            });
         }
+
         let claims = Jwt::parse(text)?.claims;
         claims::subject(&claims, &self.principal_claim)?;
         let seconds = |name| claims::seconds(&claims, name);
-        let expires = seconds("exp")?.ok_or("the token has no claim 'exp'")?;
+        let expires = seconds("exp")?.ok_or(TokenError::NoExpiry)?;
         let expires = Timestamp(expires * 1000);
-        let starts = seconds("iat")?.map_or(now, |it| Timestamp(it * 1000));
+        let starts = seconds("iat")?.map_or(now, |issued| Timestamp(issued * 1000));
         if expires <= now {
-            return Err("the token has expired; check the clocks".to_owned());
+            return Err(TokenError::ExpiredOnArrival);
         }
+
         self.current.store(Some(Arc::new(Token {
             text: text.to_owned(),
             expires,
@@ -191,8 +202,9 @@ impl TokenSource {
 fn read_own(report: &mut Report<'_>, options: &BTreeMap<String, String>) -> Option<Origin> {
     match Unsecured::new(options) {
         Ok(token) => Some(Origin::UnsecuredIssuer(UnsecuredIssuer(token))),
-        Err(rule) => {
-            let rule = format!("yields no token for logins at other controllers: {rule}");
+        Err(error) => {
+            let peers = report.scope.peers();
+            let rule = format!("yields no token for logins at {peers}: {error}");
             let fix = format!("correct the options, or set {HANDLER} to {HANDLER_ENDPOINT}");
             report.add_hidden(Severity::Unsupported, JAAS, &rule, &fix);
             None
@@ -244,21 +256,21 @@ enum Exchange {
 }
 
 impl ClientExchange for Exchange {
-    fn step(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, String> {
+    fn step(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, SaslClientError> {
         match std::mem::replace(self, Self::Done) {
             Self::Start(first) if challenge.is_empty() => {
                 *self = Self::Sent;
                 Ok(Some(first))
             }
-            Self::Start(_) => Err("the server sent the first message".to_owned()),
+            Self::Start(_) => Err(SaslClientError::UnexpectedChallenge),
             Self::Sent if challenge.is_empty() => Ok(None),
             Self::Sent => {
                 let answer = String::from_utf8_lossy(challenge);
-                *self = Self::Refused(kraftd_core::types::quote(&answer));
+                *self = Self::Refused(answer.into_owned());
                 Ok(Some(message::ACKNOWLEDGE.to_vec()))
             }
-            Self::Refused(answer) => Err(format!("the server rejected the token: {answer}")),
-            Self::Done => Err("the login is over".to_owned()),
+            Self::Refused(response) => Err(SaslClientError::TokenRejected { response }),
+            Self::Done => Err(SaslClientError::TokenExchangeOver),
         }
     }
 }

@@ -23,7 +23,7 @@ pub enum Endpoint {
 }
 
 /// An `http:` or `https:` URL.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct HttpUrl {
     /// `https:`
     pub is_tls: bool,
@@ -33,6 +33,25 @@ pub struct HttpUrl {
     pub port: u16,
     /// Path and query.
     pub target: String,
+}
+
+/// Why a URL is invalid. It holds no part of the URL, which may contain a secret.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UrlError {
+    #[error("is required")]
+    Empty,
+    #[error("is not a URL")]
+    Malformed,
+    #[error("has no absolute path")]
+    RelativePath,
+    #[error("has a scheme other than https, http and file")]
+    UnsupportedScheme,
+    #[error("has no host")]
+    NoHost,
+    #[error("has a user name, which is not used")]
+    UserInfo,
+    #[error("has an invalid port")]
+    InvalidPort,
 }
 
 /// The options `ssl...` of a JAAS entry: Kafka uses them for the identity provider instead of the
@@ -79,7 +98,7 @@ impl Endpoint {
         let text = report.scope.text(key).unwrap_or_default();
         let fix = "set it to a URL that starts with https:// or file:/";
         let endpoint = Self::parse(text.trim())
-            .map_err(|rule| report.add_hidden(Severity::Error, key, rule, fix))
+            .map_err(|error| report.add_hidden(Severity::Error, key, &error.to_string(), fix))
             .ok()?;
         check_allowed(report, key, text.trim(), jvm, ALLOWED_URLS);
         let Self::Http(url) = &endpoint else {
@@ -90,19 +109,19 @@ impl Endpoint {
                         sends";
             report.add_hidden(Severity::Warning, key, rule, "use https");
         }
-        if let Err(rule) = Proxies::new(jvm).select(url.is_tls, &url.host) {
+        if let Err(error) = Proxies::new(jvm).select(url.is_tls, &url.host) {
             let fix = "name an HTTP proxy in -Dhttps.proxyHost or -Dhttp.proxyHost, or add the \
                        host to -Dhttp.nonProxyHosts";
-            report.add_hidden(Severity::Unsupported, key, rule, fix);
+            report.add_hidden(Severity::Unsupported, key, &error.to_string(), fix);
         }
         Some(endpoint)
     }
 
-    fn parse(text: &str) -> Result<Self, &'static str> {
+    fn parse(text: &str) -> Result<Self, UrlError> {
         if text.is_empty() {
-            return Err("is required");
+            return Err(UrlError::Empty);
         }
-        let (scheme, rest) = text.split_once(':').ok_or("is not a URL")?;
+        let (scheme, rest) = text.split_once(':').ok_or(UrlError::Malformed)?;
         if !scheme.eq_ignore_ascii_case("file") {
             return HttpUrl::parse(text).map(Self::Http);
         }
@@ -114,7 +133,7 @@ impl Endpoint {
         let path = path.unwrap_or_default();
         let path = path.split(['?', '#']).next().unwrap_or_default();
         if !path.starts_with('/') {
-            return Err("has no absolute path");
+            return Err(UrlError::RelativePath);
         }
         Ok(Self::File(path.into()))
     }
@@ -123,28 +142,30 @@ impl Endpoint {
 impl HttpUrl {
     /// # Errors
     /// The violated rule.
-    pub fn parse(text: &str) -> Result<Self, &'static str> {
+    pub fn parse(text: &str) -> Result<Self, UrlError> {
         let text = text.split('#').next().unwrap_or_default();
-        let url: Uri = text.parse().map_err(|_| "is not a URL")?;
+        let url: Uri = text.parse().map_err(|_| UrlError::Malformed)?;
         let is_tls = match url.scheme() {
             Some(scheme) if *scheme == Scheme::HTTPS => true,
             Some(scheme) if *scheme == Scheme::HTTP => false,
-            _ => return Err("has a scheme other than https, http and file"),
+            _ => return Err(UrlError::UnsupportedScheme),
         };
-        let authority = url.authority().ok_or("has no host")?;
+
+        let authority = url.authority().ok_or(UrlError::NoHost)?;
         if authority.as_str().contains('@') {
-            return Err("has a user name, which is not used");
+            return Err(UrlError::UserInfo);
         }
         let host = authority.host().trim_matches(['[', ']']);
         if host.is_empty() {
-            return Err("has no host");
+            return Err(UrlError::NoHost);
         }
         let port = match authority.port() {
             Some(port) => port.as_u16(),
-            None if authority.as_str() != authority.host() => return Err("has an invalid port"),
+            None if authority.as_str() != authority.host() => return Err(UrlError::InvalidPort),
             None => 80 + 363 * u16::from(is_tls),
         };
-        let target = url.path_and_query().map_or("", |it| it.as_str());
+
+        let target = url.path_and_query().map_or("", |target| target.as_str());
         let root = if target.starts_with('/') { "" } else { "/" };
         Ok(Self {
             is_tls,
@@ -191,6 +212,13 @@ impl std::fmt::Display for HttpUrl {
         let scheme = if self.is_tls { "https" } else { "http" };
         let path = self.target.split('?').next().unwrap_or_default();
         write!(f, "{scheme}://{}{path}", self.authority())
+    }
+}
+
+/// Without the query too, since errors contain URLs.
+impl std::fmt::Debug for HttpUrl {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        std::fmt::Display::fmt(self, f)
     }
 }
 

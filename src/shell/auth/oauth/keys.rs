@@ -5,10 +5,10 @@ use std::fmt;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey};
-use kraftd_core::types::quote;
 use serde_json::Value;
 
 use super::claims::{self, Jwt, decode};
+use super::error::{JwkError, KeySetError, TokenError};
 
 /// Each costs the check of a signature. Providers publish a few keys at a time.
 const KEYS_TRIED_MAX: usize = 16;
@@ -18,7 +18,7 @@ const KEYS_TRIED_MAX: usize = 16;
 pub struct KeySet {
     keys: Vec<Key>,
     /// The id of each other key, and why it cannot.
-    skipped: Vec<(Option<String>, String)>,
+    skipped: Vec<(Option<String>, JwkError)>,
 }
 
 struct Key {
@@ -35,22 +35,6 @@ enum Kind {
     P521(Vec<u8>),
 }
 
-/// The reason why a token is rejected, and whether newer keys may help.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct KeyError {
-    pub(super) reason: String,
-    pub(super) is_key_unknown: bool,
-}
-
-impl From<String> for KeyError {
-    fn from(reason: String) -> Self {
-        Self {
-            reason,
-            is_key_unknown: false,
-        }
-    }
-}
-
 impl fmt::Debug for KeySet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list()
@@ -64,30 +48,32 @@ impl KeySet {
     ///
     /// # Errors
     /// If the text is no key set, or contains no key that verifies signatures.
-    pub fn parse(text: &[u8]) -> Result<Self, String> {
+    pub fn parse(text: &[u8]) -> Result<Self, KeySetError> {
         let whole: Value = serde_json::from_str(&String::from_utf8_lossy(text))
-            .map_err(|error| format!("the key set is not JSON: {error}"))?;
+            .map_err(|cause| KeySetError::NotJson { cause })?;
         let Some(Value::Array(members)) = whole.get("keys") else {
-            return Err("the key set has no list 'keys'".to_owned());
+            return Err(KeySetError::NoKeyList);
         };
+
         let mut set = Self::default();
         for jwk in members {
-            let [id, algorithm] = ["kid", "alg"].map(|it| jwk[it].as_str().map(str::to_owned));
+            let id = jwk["kid"].as_str().map(str::to_owned);
+            let algorithm = jwk["alg"].as_str().map(str::to_owned);
             match Kind::new(jwk) {
                 Ok(kind) => set.keys.push(Key {
                     id,
                     algorithm,
                     kind,
                 }),
-                Err(rule) => set.skipped.push((id, rule)),
+                Err(error) => set.skipped.push((id, error)),
             }
         }
+
         if set.keys.is_empty() {
-            let first = set.skipped.first();
-            let first = first.map_or_else(String::new, |(_, rule)| format!("; the first {rule}"));
-            return Err(format!(
-                "the key set has no key that can check signatures{first}"
-            ));
+            return Err(match set.skipped.into_iter().next() {
+                Some((_, first)) => KeySetError::NoUsableKey { first },
+                None => KeySetError::Empty,
+            });
         }
         Ok(set)
     }
@@ -106,37 +92,38 @@ impl KeySet {
 
     /// Verifies the signature with the key that the token names. Without a name, tries the
     /// suitable keys, which also covers tokens that name their key by a thumbprint.
-    pub(super) fn verify(&self, jwt: &Jwt<'_>) -> Result<(), KeyError> {
+    pub(super) fn verify(&self, jwt: &Jwt<'_>) -> Result<(), TokenError> {
         let name = claims::text(&jwt.header, "alg")?.unwrap_or_default();
-        let algorithm = SignatureKind::named(name)
-            .ok_or_else(|| "the token's algorithm is not supported".to_owned())?;
+        let algorithm = SignatureKind::named(name).ok_or(TokenError::UnsupportedAlgorithm)?;
         let id = claims::text(&jwt.header, "kid")?;
+
         let keys = self
             .keys
             .iter()
             .filter(|key| (id.is_none() || key.id.as_deref() == id) && key.kind.fits(algorithm));
         let mut keys: Vec<&Key> = keys.collect();
         if keys.len() > 1 {
-            keys.retain(|key| key.algorithm.as_deref().is_none_or(|it| it == name));
+            keys.retain(|key| {
+                key.algorithm
+                    .as_deref()
+                    .is_none_or(|intended| intended == name)
+            });
         }
         if keys.is_empty() {
             let mut skipped = self.skipped.iter();
-            let reason = match skipped.find(|(it, _)| id.is_some() && it.as_deref() == id) {
-                Some((_, rule)) => format!("the token's key {rule}"),
-                None => "the key set has no suitable key for the token".to_owned(),
-            };
-            return Err(KeyError {
-                reason,
-                is_key_unknown: true,
+            let named = skipped.find(|(key_id, _)| id.is_some() && key_id.as_deref() == id);
+            return Err(match named {
+                Some((_, error)) => TokenError::UnusableKey(error.clone()),
+                None => TokenError::UnknownKey,
             });
         }
+
         let mut tried = keys.iter().take(KEYS_TRIED_MAX);
         if tried.any(|key| key.kind.verify(algorithm, jwt) == Some(true)) {
             return Ok(());
         }
-        Err(KeyError {
-            reason: "the token's signature is invalid".to_owned(),
-            is_key_unknown: id.is_none(),
+        Err(TokenError::InvalidSignature {
+            has_key_id: id.is_some(),
         })
     }
 }
@@ -156,61 +143,65 @@ impl SignatureKind {
     }
 }
 
-fn bytes(jwk: &Value, name: &str) -> Result<Vec<u8>, String> {
+fn bytes(jwk: &Value, name: &'static str) -> Result<Vec<u8>, JwkError> {
     let bytes = jwk[name].as_str().and_then(decode);
-    bytes.ok_or_else(|| format!("has no valid '{name}'"))
+    bytes.ok_or(JwkError::InvalidMember { name })
 }
 
 /// A number without leading zeros.
-fn number(jwk: &Value, name: &str) -> Result<Vec<u8>, String> {
+fn number(jwk: &Value, name: &'static str) -> Result<Vec<u8>, JwkError> {
     let bytes = bytes(jwk, name)?.into_iter();
-    Ok(bytes.skip_while(|it| *it == 0).collect())
+    Ok(bytes.skip_while(|byte| *byte == 0).collect())
 }
 
 /// The uncompressed form of a point whose coordinates have `size` bytes.
-fn point(jwk: &Value, size: usize) -> Result<Vec<u8>, String> {
+fn point(jwk: &Value, size: usize) -> Result<Vec<u8>, JwkError> {
     let mut point = vec![4];
     for name in ["x", "y"] {
         let number = number(jwk, name)?;
         let zeros = size.checked_sub(number.len());
-        point.resize(point.len() + zeros.ok_or("is too long for its curve")?, 0);
+        point.resize(point.len() + zeros.ok_or(JwkError::CoordinateTooLong)?, 0);
         point.extend(number);
     }
     Ok(point)
 }
 
 impl Kind {
-    /// An error is the end of a sentence about the key.
-    fn new(jwk: &Value) -> Result<Self, String> {
+    fn new(jwk: &Value) -> Result<Self, JwkError> {
         let operations = jwk["key_ops"].as_array();
         if !(jwk["use"].is_null() || jwk["use"] == "sig")
-            || operations.is_some_and(|all| !all.iter().any(|it| it == "verify"))
+            || operations.is_some_and(|all| !all.iter().any(|operation| operation == "verify"))
         {
-            return Err("is not for signatures".to_owned());
+            return Err(JwkError::NotForSignatures);
         }
+
         let ec = |size, algorithm| {
             let key = DecodingKey::from_ec_der(&point(jwk, size)?);
             Ok(Self::Known(key, Some(algorithm)))
         };
-        let [kind, curve] = ["kty", "crv"].map(|it| jwk[it].as_str().unwrap_or_default());
+        let [kind, curve] = ["kty", "crv"].map(|name| jwk[name].as_str().unwrap_or_default());
         let key = match (kind, curve) {
             ("EC", "P-256") => return ec(32, Algorithm::ES256),
             ("EC", "P-384") => return ec(48, Algorithm::ES384),
             ("EC", "P-521") => return point(jwk, 66).map(Self::P521),
             ("OKP", "Ed25519") => DecodingKey::from_ed_der(&bytes(jwk, "x")?),
-            ("oct", _) => DecodingKey::from_secret(&bytes(jwk, "k")?).map_err(|_| "is empty")?,
+            ("oct", _) => {
+                DecodingKey::from_secret(&bytes(jwk, "k")?).map_err(|_| JwkError::EmptySecret)?
+            }
             ("RSA", _) => {
                 let modulus = number(jwk, "n")?;
-                let unused = modulus.first().map_or(0, |it| it.leading_zeros() as usize);
+                let unused = modulus
+                    .first()
+                    .map_or(0, |byte| byte.leading_zeros() as usize);
                 let bits = modulus.len() * 8 - unused;
                 if !(2048..=8192).contains(&bits) {
-                    return Err(format!("has {bits} bits, but RSA needs 2048 to 8192 bits"));
+                    return Err(JwkError::RsaKeySize { bits });
                 }
                 DecodingKey::from_rsa_raw_components(&modulus, &number(jwk, "e")?)
             }
             _ => {
-                let kind = quote(format!("{kind} {curve}").trim());
-                return Err(format!("has the type '{kind}', which is not supported"));
+                let key_type = format!("{kind} {curve}").trim().to_owned();
+                return Err(JwkError::UnsupportedType { key_type });
             }
         };
         Ok(Self::Known(key, None))
@@ -300,7 +291,7 @@ mod tests {
                 "no key",
             ),
         ] {
-            let error = KeySet::parse(text.as_bytes()).unwrap_err();
+            let error = KeySet::parse(text.as_bytes()).unwrap_err().to_string();
             assert!(error.contains(words), "{text}: {error}");
         }
     }

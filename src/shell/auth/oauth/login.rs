@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use kraftd_core::types::{Timestamp, quote};
+use kraftd_core::types::Timestamp;
 use serde_json::{Map, Value, json};
 
+use super::error::JaasOptionError;
 use super::message;
 
 const PREFIX: &str = "unsecuredLogin";
@@ -24,10 +25,12 @@ pub(super) struct Unsecured {
 impl Unsecured {
     /// # Errors
     /// The option that is missing or invalid, with its rule.
-    pub(super) fn new(options: &BTreeMap<String, String>) -> Result<Self, String> {
+    pub(super) fn new(options: &BTreeMap<String, String>) -> Result<Self, JaasOptionError> {
         let mut claims = Map::new();
         for (key, text) in options {
-            let Some((kind, name)) = key.strip_prefix(PREFIX).and_then(|it| it.split_once('_'))
+            let Some((kind, name)) = key
+                .strip_prefix(PREFIX)
+                .and_then(|rest| rest.split_once('_'))
             else {
                 continue;
             };
@@ -35,42 +38,42 @@ impl Unsecured {
                 "StringClaim" => json!(text),
                 "NumberClaim" => match text.trim().parse::<f64>() {
                     Ok(number) if number.is_finite() => json!(number),
-                    _ => return Err(format!("its option {} is not a number", quote(key))),
+                    _ => {
+                        return Err(JaasOptionError::NotNumber {
+                            option: key.clone(),
+                        });
+                    }
                 },
                 "ListClaim" => list(text),
                 _ => continue,
             };
             if name == "exp" || name == "iat" {
-                return Err(format!(
-                    "its option {key} is not allowed, kraftd sets this claim"
-                ));
+                return Err(JaasOptionError::ReservedClaim {
+                    option: key.clone(),
+                });
             }
             if !name.is_empty() {
                 claims.insert(name.to_owned(), value);
             }
         }
+
         let option = |name: &str| options.get(&format!("{PREFIX}{name}"));
-        let claim = option("PrincipalClaimName").map(|it| it.trim());
-        let claim = claim.filter(|it| !it.is_empty()).unwrap_or("sub");
+        let claim = option("PrincipalClaimName").map(|name| name.trim());
+        let claim = claim.filter(|name| !name.is_empty()).unwrap_or("sub");
         let name = claims
             .get(claim)
             .and_then(Value::as_str)
             .unwrap_or_default();
         if name.trim().is_empty() {
-            let claim = quote(claim);
-            return Err(format!(
-                "it has no option {PREFIX}StringClaim_{claim} with a name"
-            ));
+            let claim = claim.to_owned();
+            return Err(JaasOptionError::NoPrincipal { claim });
         }
-        let lifetime = option("LifetimeSeconds").map(|it| it.parse::<i64>());
+
+        let lifetime = option("LifetimeSeconds").map(|text| text.parse::<i64>());
         let lifetime_seconds = match lifetime {
             None => LIFETIME_SECONDS,
             Some(Ok(seconds @ 1..=0xffff_ffff)) => seconds,
-            Some(_) => {
-                return Err(format!(
-                    "its option {PREFIX}LifetimeSeconds is not a positive number"
-                ));
-            }
+            Some(_) => return Err(JaasOptionError::InvalidLifetime),
         };
         Ok(Self {
             principal_claim: claim.to_owned(),
@@ -109,18 +112,16 @@ fn list(text: &str) -> Value {
 pub(super) fn extensions(
     options: &BTreeMap<String, String>,
     prefix: &str,
-) -> Result<BTreeMap<String, String>, String> {
+) -> Result<BTreeMap<String, String>, JaasOptionError> {
     let mut found = BTreeMap::new();
     for (key, value) in options {
         let Some(name) = key.strip_prefix(prefix) else {
             continue;
         };
         if !message::is_key(name) || name == "auth" || !message::is_value(value) {
-            let rule = "a name of letters, not 'auth', and a value of printable ASCII";
-            return Err(format!(
-                "its option {} is invalid: it needs {rule}",
-                quote(key)
-            ));
+            return Err(JaasOptionError::InvalidExtension {
+                option: key.clone(),
+            });
         }
         found.insert(name.to_owned(), value.clone());
     }

@@ -17,50 +17,82 @@ pub(super) struct First<'a> {
     pub(super) token: &'a str,
 }
 
-/// # Errors
-/// The violated rule, without any part of the message.
-pub(super) fn parse(message: &[u8]) -> Result<First<'_>, &'static str> {
-    let text = std::str::from_utf8(message).map_err(|_| "is not UTF-8")?;
-    let rest = text.strip_prefix("n,").ok_or("does not start with 'n,'")?;
-    let (name, rest) = rest.split_once(',').ok_or("has no second comma")?;
+/// The rule that a client's first message violates. It holds no part of the message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum MessageError {
+    #[error("is not UTF-8")]
+    NotUtf8,
+    #[error("does not start with 'n,'")]
+    InvalidHeader,
+    #[error("has no second comma")]
+    UnfinishedHeader,
+    #[error("has an invalid authorization id")]
+    InvalidAuthorizationId,
+    #[error("has no ^A after the authorization id")]
+    NoSeparatorAfterHeader,
+    #[error("does not end with ^A")]
+    NoFinalSeparator,
+    #[error("does not end with two ^A")]
+    NoSeparatorAfterPairs,
+    #[error("has a pair without '='")]
+    PairWithoutValue,
+    #[error("has an invalid key or value")]
+    InvalidPair,
+    #[error("has no 'auth'")]
+    NoAuth,
+    #[error("has no token after the scheme")]
+    NoToken,
+    #[error("has a scheme other than Bearer")]
+    NotBearer,
+    #[error("has invalid characters in its token")]
+    InvalidToken,
+}
+
+pub(super) fn parse(message: &[u8]) -> Result<First<'_>, MessageError> {
+    let text = std::str::from_utf8(message).map_err(|_| MessageError::NotUtf8)?;
+    let rest = text.strip_prefix("n,").ok_or(MessageError::InvalidHeader)?;
+    let (name, rest) = rest.split_once(',').ok_or(MessageError::UnfinishedHeader)?;
     let authorization_id = match name.strip_prefix("a=") {
         Some(id) if is_sasl_name(id) => id,
         None if name.is_empty() => "",
-        _ => return Err("has an invalid authorization id"),
+        _ => return Err(MessageError::InvalidAuthorizationId),
     };
+
     let pairs = rest
         .strip_prefix(SEPARATOR)
-        .ok_or("has no ^A after the authorization id")?;
+        .ok_or(MessageError::NoSeparatorAfterHeader)?;
     let pairs = pairs
         .strip_suffix(SEPARATOR)
-        .ok_or("does not end with ^A")?;
+        .ok_or(MessageError::NoFinalSeparator)?;
     let mut auth = None;
     if !pairs.is_empty() {
         let pairs = pairs
             .strip_suffix(SEPARATOR)
-            .ok_or("does not end with two ^A")?;
+            .ok_or(MessageError::NoSeparatorAfterPairs)?;
         for pair in pairs.split(SEPARATOR) {
-            let (key, value) = pair.split_once('=').ok_or("has a pair without '='")?;
+            let (key, value) = pair.split_once('=').ok_or(MessageError::PairWithoutValue)?;
             if !is_key(key) || !is_value(value) {
-                return Err("has an invalid key or value");
+                return Err(MessageError::InvalidPair);
             }
             if key == "auth" {
                 auth = Some(value);
             }
         }
     }
+
     let (scheme, token) = auth
-        .ok_or("has no 'auth'")?
+        .ok_or(MessageError::NoAuth)?
         .split_once(' ')
-        .ok_or("has no token after the scheme")?;
+        .ok_or(MessageError::NoToken)?;
     let token = token.trim_start_matches(' ');
     if !scheme.eq_ignore_ascii_case("bearer") {
-        return Err("has a scheme other than Bearer");
+        return Err(MessageError::NotBearer);
     }
-    let is_token = |it: u8| it.is_ascii_alphanumeric() || b"-_.~+/".contains(&it);
+
+    let is_token = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.~+/".contains(&byte);
     let unpadded = token.trim_end_matches('=');
     if unpadded.is_empty() || !unpadded.bytes().all(is_token) {
-        return Err("has invalid characters in its token");
+        return Err(MessageError::InvalidToken);
     }
     Ok(First {
         authorization_id,
@@ -99,24 +131,6 @@ fn is_sasl_name(text: &str) -> bool {
     !text.is_empty()
         && (first.bytes().all(is_valid)
             && parts.all(|it| is_escaped(it) && it.bytes().all(is_valid)))
-}
-
-/// The reason why a token is rejected.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Refusal {
-    /// For the log, without secrets.
-    pub(super) reason: String,
-    /// The scope that the token lacks, for the client.
-    pub(super) required_scope: Option<String>,
-}
-
-impl From<String> for Refusal {
-    fn from(reason: String) -> Self {
-        Self {
-            reason,
-            required_scope: None,
-        }
-    }
 }
 
 #[cfg(test)]

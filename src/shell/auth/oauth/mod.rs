@@ -5,6 +5,7 @@ mod assertion;
 mod claims;
 mod client;
 mod endpoint;
+mod error;
 mod keys;
 mod login;
 mod message;
@@ -17,10 +18,13 @@ mod signed;
 mod tests;
 mod unsecured;
 
+pub use assertion::AssertionError;
 pub use client::{Origin, TokenSource, UnsecuredIssuer};
-pub use endpoint::{Endpoint, HttpUrl, Trust};
+pub use endpoint::{Endpoint, HttpUrl, Trust, UrlError};
+pub use error::{ClaimProblem, JwkError, KeySetError, TokenError, TokenResponseError};
 pub use keys::KeySet;
-pub use proxy::{Proxies, Proxy};
+pub use message::MessageError;
+pub use proxy::{Proxies, Proxy, SocksUnsupported};
 pub use request::Request;
 pub use server::{KeySource, Validator};
 

@@ -29,6 +29,11 @@ pub struct Proxy {
     property: String,
 }
 
+/// Java would reach a URL through a SOCKS proxy. The message is a predicate of the URL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("needs the SOCKS proxy of -DsocksProxyHost, which kraftd does not support")]
+pub struct SocksUnsupported;
+
 impl Proxies {
     /// Reads `http.proxyHost` and its relatives.
     #[must_use]
@@ -51,19 +56,22 @@ impl Proxies {
     /// The proxy for requests to `host`; `None` for a direct connection.
     ///
     /// # Errors
-    /// The violated rule, if Java would use a SOCKS proxy.
-    pub fn select(&self, is_tls: bool, host: &str) -> Result<Option<&Proxy>, &'static str> {
-        let host = match host.contains(':') {
-            true => format!("[{host}]").to_lowercase(),
-            false => host.to_lowercase(),
+    /// If Java would use a SOCKS proxy.
+    pub fn select(&self, is_tls: bool, host: &str) -> Result<Option<&Proxy>, SocksUnsupported> {
+        let host = if host.contains(':') {
+            format!("[{host}]").to_lowercase()
+        } else {
+            host.to_lowercase()
         };
-        if self.direct.split('|').any(|it| matches(it, &host)) {
+        if self
+            .direct
+            .split('|')
+            .any(|pattern| matches(pattern, &host))
+        {
             return Ok(None);
         }
         match if is_tls { &self.https } else { &self.http } {
-            None if self.has_socks => {
-                Err("needs the SOCKS proxy of -DsocksProxyHost, which kraftd does not support")
-            }
+            None if self.has_socks => Err(SocksUnsupported),
             proxy => Ok(proxy.as_ref()),
         }
     }

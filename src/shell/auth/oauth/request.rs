@@ -9,8 +9,9 @@ use base64::engine::general_purpose::STANDARD;
 use kraftd_core::types::Timestamp;
 use serde_json::Value;
 
-use super::assertion::{Assertion, ReadFile};
+use super::assertion::{Assertion, AssertionError, ReadFile};
 use super::endpoint::{HttpUrl, Trust};
+use super::error::TokenResponseError;
 use super::proxy::Proxies;
 use crate::config::jvm::Options;
 use crate::config::report::Report;
@@ -94,7 +95,7 @@ impl Request {
         &self,
         now: Timestamp,
         read: ReadFile,
-    ) -> Result<(Option<String>, String), String> {
+    ) -> Result<(Option<String>, String), AssertionError> {
         Ok(match &self.grant {
             Grant::Secret(authorization, form) => (Some(authorization.clone()), form.clone()),
             Grant::Assertion(form, source) => {
@@ -107,16 +108,17 @@ impl Request {
     ///
     /// # Errors
     /// If the response contains no token.
-    pub fn token(answer: &[u8]) -> Result<String, String> {
+    pub fn token(answer: &[u8]) -> Result<String, TokenResponseError> {
         let answer = String::from_utf8_lossy(answer);
         let mut values = serde_json::Deserializer::from_str(&answer).into_iter::<Value>();
         let answer = values.next().and_then(Result::ok);
-        let answer = answer.ok_or("the token endpoint's response is not JSON")?;
+        let answer = answer.ok_or(TokenResponseError::NotJson)?;
+
         let mut texts = ["access_token", "id_token"]
             .into_iter()
             .filter_map(|name| answer.get(name)?.as_str());
-        let token = texts.find(|it| !it.trim().is_empty());
-        let token = token.ok_or("the token endpoint's response has no token")?;
+        let token = texts.find(|text| !text.trim().is_empty());
+        let token = token.ok_or(TokenResponseError::NoToken)?;
         Ok(token.trim().to_owned())
     }
 }

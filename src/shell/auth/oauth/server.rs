@@ -9,12 +9,13 @@ use kraftd_core::types::Timestamp;
 use tokio::sync::Notify;
 
 use super::endpoint::{Endpoint, Trust};
+use super::error::TokenError;
 use super::keys::KeySet;
-use super::message::{self, Refusal};
+use super::message;
 use super::proxy::Proxies;
 use super::{signed, unsecured};
 use crate::auth::jaas::Entry;
-use crate::auth::{Login, LoginError, ServerExchange, ServerStep};
+use crate::auth::{Login, LoginError, SaslServerError, ServerExchange, ServerStep};
 use crate::config::jvm::{self, Options};
 use crate::config::report::Report;
 use crate::config::{Finding, Scope, Severity};
@@ -116,18 +117,15 @@ impl Validator {
         }
     }
 
-    fn check(&self, token: &str, now: Timestamp) -> Result<Login, Refusal> {
+    fn check(&self, token: &str, now: Timestamp) -> Result<Login, TokenError> {
         match &self.rules {
             Rules::Unsecured(rules) => rules.check(token, now),
             Rules::Signed(rules, source) => {
-                rules
-                    .check(token, &source.keys.load(), now)
-                    .map_err(|error| {
-                        if error.is_key_unknown {
-                            source.unknown_key.notify_one();
-                        }
-                        error.reason.into()
-                    })
+                let result = rules.check(token, &source.keys.load(), now);
+                if result.as_ref().is_err_and(TokenError::is_key_unknown) {
+                    source.unknown_key.notify_one();
+                }
+                result
             }
         }
     }
@@ -139,7 +137,8 @@ fn read_unsecured(report: &mut Report<'_>, jaas: &Entry) -> Option<Rules> {
     report.add_shown(Severity::Warning, HANDLER, rule, &fix);
     match unsecured::Rules::new(&jaas.options) {
         Ok(rules) => Some(Rules::Unsecured(rules)),
-        Err(rule) => {
+        Err(error) => {
+            let rule = error.to_string();
             let fix = "correct the option";
             report.add_hidden(Severity::Unsupported, "sasl.jaas.config", &rule, fix);
             None
@@ -180,7 +179,7 @@ fn read_signed(report: &mut Report<'_>, jaas: &Entry, jvm: &Options) -> Option<R
 struct Exchange {
     validator: Arc<Validator>,
     /// The response to the last token and the reason of its rejection.
-    refused: Option<(String, String)>,
+    refused: Option<(String, TokenError)>,
     tokens_left: u8,
 }
 
@@ -193,41 +192,46 @@ impl fmt::Debug for Exchange {
 impl ServerExchange for Exchange {
     fn step(&mut self, token: &[u8], now: Timestamp) -> Result<ServerStep, LoginError> {
         // After a rejection, the client acknowledges it or sends another token.
-        if let Some((answer, reason)) = self.refused.take()
+        if let Some((answer, error)) = self.refused.take()
             && (token == message::ACKNOWLEDGE || self.tokens_left == 0)
         {
             return Err(LoginError {
                 message: Some(answer),
-                reason,
+                reason: SaslServerError::Token(error),
             });
         }
+
         self.tokens_left = self.tokens_left.saturating_sub(1);
-        let first = message::parse(token).map_err(|rule| LoginError {
+        let first = message::parse(token).map_err(|error| LoginError {
             message: None,
-            reason: format!("the client's first message {rule}"),
+            reason: SaslServerError::TokenMessage(error),
         })?;
         let login = match self.validator.check(first.token, now) {
             Ok(login) => login,
-            Err(refusal) => {
-                let answer = match refusal.required_scope {
-                    None => r#"{"status":"invalid_token"}"#.to_owned(),
-                    Some(scope) => {
+            Err(error) => {
+                // The client learns only the status of RFC 7628; the reason is for the log.
+                let answer = match &error {
+                    TokenError::InsufficientScope { required } => {
+                        let scope = required.join(", ");
                         format!(r#"{{"status":"insufficient_scope", "scope":"[{scope}]"}}"#)
                     }
+                    _ => r#"{"status":"invalid_token"}"#.to_owned(),
                 };
                 let step = ServerStep::Challenge(answer.clone().into_bytes());
-                self.refused = Some((answer, refusal.reason));
+                self.refused = Some((answer, error));
                 return Ok(step);
             }
         };
-        let (id, name) = (first.authorization_id, &login.principal.name);
+
+        let id = first.authorization_id;
+        let name = &login.principal.name;
         if !id.is_empty() && id != name {
             return Err(LoginError {
                 message: Some(format!(
                     "Authentication failed: Client requested an authorization id ({id}) that is \
                      different from the token's principal name ({name})"
                 )),
-                reason: "the client requested an authorization id other than its token's".into(),
+                reason: SaslServerError::TokenAuthorizationId,
             });
         }
         Ok(ServerStep::Done(Vec::new(), login))

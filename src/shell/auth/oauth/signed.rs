@@ -1,10 +1,11 @@
 //! Signed tokens, with the rules of Kafka's `OAuthBearerValidatorCallbackHandler`.
 
-use kraftd_core::types::{Principal, Timestamp, quote};
+use kraftd_core::types::{Principal, Timestamp};
 use serde_json::Value;
 
 use super::claims::{self, Claims, Jwt};
-use super::keys::{KeyError, KeySet};
+use super::error::{ClaimProblem, TokenError};
+use super::keys::KeySet;
 use crate::auth::Login;
 use crate::config::Severity;
 use crate::config::report::Report;
@@ -73,20 +74,22 @@ impl Rules {
         token: &str,
         keys: &KeySet,
         now: Timestamp,
-    ) -> Result<Login, KeyError> {
+    ) -> Result<Login, TokenError> {
         let jwt = Jwt::parse(token)?;
         // `crit` lists extensions that the validator must support; kraftd supports none.
-        let is_empty = |it: &Value| it.as_array().is_some_and(Vec::is_empty);
+        let is_empty = |list: &Value| list.as_array().is_some_and(Vec::is_empty);
         if !jwt.header.get("crit").is_none_or(is_empty) {
-            return Err("the token's header has 'crit'".to_owned().into());
+            return Err(TokenError::CriticalHeader);
         }
         keys.verify(&jwt)?;
+
         let claims = &jwt.claims;
         let expires = self.check_times(claims, now)?;
         self.check_issuer(claims)?;
         self.check_audience(claims)?;
         claims::text(claims, "jti")?;
         claims::text(claims, "sub")?;
+
         let principal = Principal {
             name: claims::subject(claims, &self.principal_claim)?,
             ..Principal::default()
@@ -97,58 +100,63 @@ impl Rules {
         })
     }
 
-    fn check_times(&self, claims: &Claims, now: Timestamp) -> Result<Timestamp, String> {
+    fn check_times(&self, claims: &Claims, now: Timestamp) -> Result<Timestamp, TokenError> {
         let required = |name: &str| {
             let seconds = claims::seconds(claims, name)?;
-            seconds.ok_or_else(|| format!("the claim '{name}' is missing"))
+            seconds.ok_or_else(|| TokenError::claim(name, ClaimProblem::Missing))
         };
-        let (expires, issued) = (required("exp")?, required("iat")?);
+        let expires = required("exp")?;
+        let issued = required("iat")?;
+
         let now = now.0.div_euclid(1000);
         if now - self.clock_skew_seconds >= expires {
-            return Err("the token has expired".to_owned());
+            return Err(TokenError::Expired);
         }
         if expires < issued {
-            return Err("the token expires before it was issued".to_owned());
+            return Err(TokenError::ExpiresBeforeIssued);
         }
+
         if let Some(starts) = claims::number(claims, "nbf")? {
             // It may be before 1970: some libraries write their zero time.
-            let starts = starts.as_f64().map_or(i64::MAX, |it| it as i64);
+            let starts = starts.as_f64().map_or(i64::MAX, |seconds| seconds as i64);
             if now + self.clock_skew_seconds < starts {
-                return Err("the token is not valid yet; check the clocks".to_owned());
+                return Err(TokenError::NotYetValid);
             }
             if expires < starts {
-                return Err("the token expires before it is valid".to_owned());
+                return Err(TokenError::ExpiresBeforeValid);
             }
         }
         Ok(Timestamp(expires * 1000))
     }
 
-    fn check_issuer(&self, claims: &Claims) -> Result<(), String> {
+    fn check_issuer(&self, claims: &Claims) -> Result<(), TokenError> {
         let issuer = claims::text(claims, "iss")?;
         match (&self.issuer, issuer) {
-            (Some(expected), Some(issuer)) if expected != issuer => Err(format!(
-                "the token is from the issuer '{}', not from '{}'",
-                quote(issuer),
-                quote(expected)
-            )),
-            (Some(_), None) => Err("the token names no issuer".to_owned()),
+            (Some(expected), Some(issuer)) if expected != issuer => Err(TokenError::WrongIssuer {
+                issuer: issuer.to_owned(),
+                expected: expected.clone(),
+            }),
+            (Some(_), None) => Err(TokenError::NoIssuer),
             _ => Ok(()),
         }
     }
 
-    fn check_audience(&self, claims: &Claims) -> Result<(), String> {
+    fn check_audience(&self, claims: &Claims) -> Result<(), TokenError> {
         let audiences = match claims.get("aud") {
             None | Some(Value::Null) => &[],
             Some(Value::Array(audiences)) => audiences.as_slice(),
             Some(one) => std::slice::from_ref(one),
         };
         let texts: Option<Vec<&str>> = audiences.iter().map(Value::as_str).collect();
-        let texts = texts.ok_or("the claim 'aud' contains a value that is not a text")?;
+        let texts = texts.ok_or_else(|| TokenError::claim("aud", ClaimProblem::ElementNotText))?;
+
         let mut expected = self.audiences.iter();
-        if self.audiences.is_empty() || expected.any(|it| texts.contains(&it.as_str())) {
+        if self.audiences.is_empty() || expected.any(|audience| texts.contains(&audience.as_str()))
+        {
             return Ok(());
         }
-        Err(format!("the token is for '{}'", quote(&texts.join(", "))))
+        let audiences = texts.into_iter().map(str::to_owned).collect();
+        Err(TokenError::WrongAudience { audiences })
     }
 }
 

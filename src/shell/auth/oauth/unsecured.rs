@@ -7,7 +7,7 @@ use kraftd_core::types::{Principal, Timestamp};
 use serde_json::Value;
 
 use super::claims::{self, Claims, Jwt};
-use super::message::Refusal;
+use super::error::{ClaimProblem, JaasOptionError, TokenError};
 use crate::auth::Login;
 
 /// The options `unsecuredValidator...` of a JAAS entry.
@@ -22,21 +22,17 @@ pub(super) struct Rules {
 impl Rules {
     /// # Errors
     /// The invalid option and its rule.
-    pub(super) fn new(options: &BTreeMap<String, String>) -> Result<Self, String> {
+    pub(super) fn new(options: &BTreeMap<String, String>) -> Result<Self, JaasOptionError> {
         let option = |name: &str| {
             let value = options.get(&format!("unsecuredValidator{name}"));
-            value.map(|it| it.trim()).filter(|it| !it.is_empty())
+            value
+                .map(|text| text.trim())
+                .filter(|text| !text.is_empty())
         };
         let clock_skew_ms = match option("AllowableClockSkewMs").map(str::parse::<i32>) {
             None => 0,
             Some(Ok(ms)) if ms >= 0 => ms.unsigned_abs(),
-            Some(_) => {
-                return Err(
-                    "unsecuredValidatorAllowableClockSkewMs is not a number from 0 to \
-                            2147483647"
-                        .to_owned(),
-                );
-            }
+            Some(_) => return Err(JaasOptionError::InvalidClockSkew),
         };
         let scopes = option("RequiredScope").unwrap_or_default();
         Ok(Self {
@@ -47,21 +43,25 @@ impl Rules {
         })
     }
 
-    pub(super) fn check(&self, token: &str, now: Timestamp) -> Result<Login, Refusal> {
+    pub(super) fn check(&self, token: &str, now: Timestamp) -> Result<Login, TokenError> {
         let jwt = Jwt::parse(token)?;
         if jwt.header.get("alg").and_then(Value::as_str) != Some("none") {
-            return Err("the token's algorithm is not 'none'".to_owned().into());
+            return Err(TokenError::UnexpectedAlgorithm);
         }
         if !jwt.signature.is_empty() {
-            return Err("the token has a signature".to_owned().into());
+            return Err(TokenError::UnexpectedSignature);
         }
+
         let name = claims::text(&jwt.claims, &self.principal_claim)?.unwrap_or_default();
         if name.trim().is_empty() {
-            let claim = &self.principal_claim;
-            return Err(format!("the claim '{claim}' is missing or blank").into());
+            return Err(TokenError::claim(
+                &self.principal_claim,
+                ClaimProblem::Blank,
+            ));
         }
         let expires_at = self.check_times(&jwt.claims, now)?;
         self.check_scope(&jwt.claims)?;
+
         let principal = Principal {
             name: name.to_owned(),
             ..Principal::default()
@@ -73,52 +73,52 @@ impl Rules {
     }
 
     /// `nbf` is ignored, as in Kafka.
-    fn check_times(&self, claims: &Claims, now: Timestamp) -> Result<Timestamp, String> {
-        let ms = |name| {
-            let number = claims::number(claims, name)?;
-            Ok::<_, String>(
-                number
-                    .and_then(serde_json::Number::as_f64)
-                    .map(|it| it * 1000.0),
-            )
+    fn check_times(&self, claims: &Claims, now: Timestamp) -> Result<Timestamp, TokenError> {
+        let ms = |name| -> Result<Option<f64>, TokenError> {
+            let seconds = claims::number(claims, name)?.and_then(serde_json::Number::as_f64);
+            Ok(seconds.map(|seconds| seconds * 1000.0))
         };
-        let expires = ms("exp")?.ok_or("the claim 'exp' is missing")?;
-        let (now, skew) = (now.0 as f64, f64::from(self.clock_skew_ms));
+        let expires = ms("exp")?.ok_or_else(|| TokenError::claim("exp", ClaimProblem::Missing))?;
+
+        let now = now.0 as f64;
+        let skew = f64::from(self.clock_skew_ms);
         if now - skew >= expires {
-            return Err("the token has expired".to_owned());
+            return Err(TokenError::Expired);
         }
         if let Some(issued) = ms("iat")? {
             if issued > now + skew {
-                return Err("the token was issued in the future; check the clocks".to_owned());
+                return Err(TokenError::IssuedInFuture);
             }
             if expires <= issued {
-                return Err("the token expires before it was issued".to_owned());
+                return Err(TokenError::ExpiresBeforeIssued);
             }
         }
         Ok(Timestamp(expires.round() as i64))
     }
 
-    fn check_scope(&self, claims: &Claims) -> Result<(), Refusal> {
+    fn check_scope(&self, claims: &Claims) -> Result<(), TokenError> {
         let scopes = match claims.get(&self.scope_claim) {
             None | Some(Value::Null) => &[],
             Some(Value::Array(scopes)) => scopes.as_slice(),
             Some(text @ Value::String(_)) => std::slice::from_ref(text),
             Some(_) => {
-                let claim = &self.scope_claim;
-                return Err(format!("the claim '{claim}' is neither a text nor a list").into());
+                return Err(TokenError::claim(
+                    &self.scope_claim,
+                    ClaimProblem::NotTextOrList,
+                ));
             }
         };
         let scopes: Vec<&str> = scopes
             .iter()
-            .filter_map(|it| it.as_str().map(str::trim))
+            .filter_map(|scope| scope.as_str().map(str::trim))
             .collect();
+
         let mut required = self.required_scope.iter();
-        if required.all(|it| scopes.contains(&it.as_str())) {
+        if required.all(|scope| scopes.contains(&scope.as_str())) {
             return Ok(());
         }
-        Err(Refusal {
-            reason: "the token lacks a required scope".to_owned(),
-            required_scope: Some(self.required_scope.join(", ")),
+        Err(TokenError::InsufficientScope {
+            required: self.required_scope.clone(),
         })
     }
 }

@@ -1,11 +1,10 @@
 //! The client side of SCRAM.
 
-use kraftd_core::types::quote;
 use kraftd_core::types::scram::ScramMechanism;
 
 use super::messages::{ServerFinal, ServerFirst, encode, encode_name};
 use super::{TOKEN_EXTENSION, is_equal, signed, xor};
-use crate::auth::{ClientExchange, random};
+use crate::auth::{ClientExchange, SaslClientError, random};
 
 /// The maximum number of iterations that a server can request: far above that of Kafka's tools, and
 /// computed in less than a second.
@@ -66,23 +65,25 @@ impl Client {
         }
     }
 
-    fn prove(&self, challenge: &[u8]) -> Result<(Vec<u8>, Vec<u8>), String> {
-        let Some(server) = ServerFirst::parse(challenge) else {
-            return Err("the server's first SCRAM message is invalid".to_owned());
-        };
+    /// The client's last message, and the signature that the server must return.
+    fn prove(&self, challenge: &[u8]) -> Result<(Vec<u8>, Vec<u8>), SaslClientError> {
+        let server =
+            ServerFirst::parse(challenge).ok_or(SaslClientError::ScramFirstMessageInvalid)?;
         if !server.nonce.starts_with(&self.nonce) {
-            return Err(
-                "the server's SCRAM nonce does not start with the client's nonce".to_owned(),
-            );
+            return Err(SaslClientError::ScramNonceMismatch);
         }
-        let least = ScramMechanism::ITERATIONS_MIN.unsigned_abs();
+
+        // With few iterations, a false server could cheaply guess the password from the proof.
+        let min = ScramMechanism::ITERATIONS_MIN.unsigned_abs();
         let iterations = server.iterations;
-        if !(least..=ITERATIONS_MAX).contains(&iterations) {
-            return Err(format!(
-                "the server requested {iterations} SCRAM iterations; allowed are {least} to \
-                 {ITERATIONS_MAX}"
-            ));
+        if !(min..=ITERATIONS_MAX).contains(&iterations) {
+            return Err(SaslClientError::ScramIterations {
+                requested: iterations,
+                min,
+                max: ITERATIONS_MAX,
+            });
         }
+
         let mechanism = self.mechanism;
         let salted = mechanism.salted(self.password.as_bytes(), &server.salt, iterations);
         let keys = mechanism.keys(&salted);
@@ -97,7 +98,7 @@ impl Client {
 }
 
 impl ClientExchange for Client {
-    fn step(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, String> {
+    fn step(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, SaslClientError> {
         match std::mem::replace(&mut self.state, State::Over) {
             State::Start => {
                 self.state = State::FirstSent;
@@ -112,15 +113,13 @@ impl ClientExchange for Client {
                 Some(ServerFinal::Signature(signature)) if is_equal(&signature, &expected) => {
                     Ok(None)
                 }
-                Some(ServerFinal::Signature(_)) => {
-                    Err("the server does not know the password: invalid SCRAM signature".to_owned())
-                }
-                Some(ServerFinal::Error(error)) => {
-                    Err(format!("the server rejected the login: {}", quote(error)))
-                }
-                None => Err("the server's last SCRAM message is invalid".to_owned()),
+                Some(ServerFinal::Signature(_)) => Err(SaslClientError::ScramSignatureInvalid),
+                Some(ServerFinal::Error(error)) => Err(SaslClientError::ScramRejected {
+                    server_error: error.to_owned(),
+                }),
+                None => Err(SaslClientError::ScramFinalMessageInvalid),
             },
-            State::Over => Err("the SCRAM exchange is over".to_owned()),
+            State::Over => Err(SaslClientError::ScramExchangeOver),
         }
     }
 }

@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use kraftd_core::image::ScramCredential;
 use kraftd_core::types::scram::ScramMechanism;
-use kraftd_core::types::{Principal, Timestamp, quote};
+use kraftd_core::types::{Principal, Timestamp};
 
 use super::messages::{ClientFinal, ClientFirst, encode};
 use super::{TOKEN_EXTENSION, is_equal, signed, xor};
 use crate::auth::{
-    Credentials, Login, LoginError, ServerExchange, ServerStep, TokenCredential, random,
+    AccountName, Credentials, Login, LoginError, SaslServerError, ServerExchange, ServerStep,
+    TokenCredential, random,
 };
 
 /// A login keeps the first message in memory. Real ones have some 100 bytes.
@@ -43,7 +44,7 @@ pub(in crate::auth) struct Server {
 pub(super) struct Challenge {
     account: Account,
     /// The user or token in the log.
-    name: String,
+    name: AccountName,
     salt: Vec<u8>,
     nonce: String,
     client_first: String,
@@ -78,22 +79,27 @@ impl Server {
         now: Timestamp,
         nonce: &str,
     ) -> Result<Challenge, LoginError> {
-        let first = ClientFirst::parse(token).ok_or_else(|| fail("invalid first message"))?;
+        let first = ClientFirst::parse(token)
+            .ok_or_else(|| fail(SaslServerError::ScramFirstMessageInvalid))?;
         let is_token = first.extension(TOKEN_EXTENSION);
         let is_token = is_token.is_some_and(|it| it.eq_ignore_ascii_case("true"));
-        let kind = if is_token { "delegation token" } else { "user" };
-        let name = format!("{kind} '{}'", quote(&first.name));
-        if first.authorization.is_some_and(|it| it != first.name) {
+        let name = if is_token {
+            AccountName::DelegationToken(first.name.clone())
+        } else {
+            AccountName::User(first.name.clone())
+        };
+        if first.authorization.is_some_and(|id| id != first.name) {
             let message = "Authentication failed: Client requested an authorization id that is \
                            different from username";
             return Err(LoginError {
                 message: Some(message.to_owned()),
-                reason: format!("{name} requested a different authorization id"),
+                reason: SaslServerError::ScramAuthorizationId(name),
             });
         }
+
         let account = if is_token {
             let token = self.credentials.token(&first.name);
-            let token = token.filter(|it| it.expires_at > now);
+            let token = token.filter(|token| token.expires_at > now);
             token.map_or(Account::UnknownToken, Account::Token)
         } else {
             let user = self.credentials.scram(self.mechanism, &first.name);
@@ -105,19 +111,23 @@ impl Server {
                 Account::User(principal, credential)
             })
         };
+
         let (salt, iterations) = match &account {
             Account::User(_, credential) => (credential.salt.to_vec(), credential.iterations),
             _ => {
-                let salt = self.decoys.salt(self.mechanism, &name);
+                let salt = self.decoys.salt(self.mechanism, &name.to_string());
                 (salt, ScramMechanism::ITERATIONS_MIN)
             }
         };
         if iterations < ScramMechanism::ITERATIONS_MIN {
-            let least = ScramMechanism::ITERATIONS_MIN;
-            return Err(fail(&format!(
-                "the credential of {name} has {iterations} iterations, fewer than {least}"
-            )));
+            let min = ScramMechanism::ITERATIONS_MIN;
+            return Err(fail(SaslServerError::ScramWeakCredential {
+                account: name,
+                iterations,
+                min,
+            }));
         }
+
         let nonce = format!("{}{nonce}", first.nonce);
         Ok(Challenge {
             account,
@@ -134,13 +144,15 @@ impl Server {
         challenge: Challenge,
         token: &[u8],
     ) -> Result<ServerStep, LoginError> {
-        let last = ClientFinal::parse(token).ok_or_else(|| fail("invalid last message"))?;
+        let last = ClientFinal::parse(token)
+            .ok_or_else(|| fail(SaslServerError::ScramFinalMessageInvalid))?;
         if last.nonce != challenge.nonce {
-            return Err(fail("the client changed the nonce"));
+            return Err(fail(SaslServerError::ScramNonceMismatch));
         }
+
         let name = challenge.name;
         let (stored, server) = match &challenge.account {
-            Account::User(_, it) => (it.stored_key.to_vec(), it.server_key.to_vec()),
+            Account::User(_, user) => (user.stored_key.to_vec(), user.server_key.to_vec()),
             // The ids of tokens are random, so the time reveals nothing, and a client without one
             // cannot cause the expensive hash.
             Account::UnknownUser | Account::UnknownToken => (self.mechanism.hash(&[]), Vec::new()),
@@ -152,6 +164,7 @@ impl Server {
                 (keys.stored, keys.server)
             }
         };
+
         let text = signed(
             &challenge.client_first,
             &challenge.server_first,
@@ -160,10 +173,13 @@ impl Server {
         let signature = self.mechanism.hmac(&stored, &text);
         let key = self.mechanism.hash(&xor(&signature, &last.proof));
         let is_proven = is_equal(&key, &stored) && last.proof.len() == signature.len();
+
         let (principal, expires_at) = match challenge.account {
-            Account::UnknownUser => return Err(fail(&format!("unknown {name}"))),
-            Account::UnknownToken => return Err(fail(&format!("unknown or expired {name}"))),
-            _ if !is_proven => return Err(fail(&format!("wrong password for {name}"))),
+            Account::UnknownUser => return Err(fail(SaslServerError::UnknownUser(name))),
+            Account::UnknownToken => {
+                return Err(fail(SaslServerError::UnknownDelegationToken(name)));
+            }
+            _ if !is_proven => return Err(fail(SaslServerError::WrongPassword(name))),
             Account::User(principal, _) => (principal, None),
             Account::Token(token) => {
                 let owner = Principal {
@@ -173,6 +189,7 @@ impl Server {
                 (owner, Some(token.expires_at))
             }
         };
+
         let signature = self.mechanism.hmac(&server, &text);
         let login = Login {
             principal,
@@ -186,7 +203,7 @@ impl Server {
 impl ServerExchange for Server {
     fn step(&mut self, token: &[u8], now: Timestamp) -> Result<ServerStep, LoginError> {
         if token.len() > MESSAGE_BYTES_MAX {
-            return Err(fail("the message is too long"));
+            return Err(fail(SaslServerError::ScramMessageTooLong));
         }
         if let Some(challenge) = self.challenge.take() {
             return self.finish(challenge, token);
@@ -199,9 +216,9 @@ impl ServerExchange for Server {
 }
 
 /// Clients receive Java's generic message.
-fn fail(reason: &str) -> LoginError {
+const fn fail(reason: SaslServerError) -> LoginError {
     LoginError {
         message: None,
-        reason: reason.to_owned(),
+        reason,
     }
 }

@@ -4,15 +4,16 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::{Context as _, ensure};
 use hyper::StatusCode;
 use kraftd_core::types::quote;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::failures::{Failures, Retries};
-use super::http::{Call, Client};
+use super::http::{Answer, Call, Client};
 use super::{check_trust, file};
 use crate::auth::oauth::{Endpoint, HttpUrl, KeySet, KeySource, Validator};
-use crate::config::{Finding, Scope, Severity};
+use crate::config::{Finding, FindingKind, Scope, Severity};
 
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 /// The interval of checks for a changed file.
@@ -36,16 +37,18 @@ pub fn load_keys(scope: &Scope, validator: &Validator) -> Vec<Finding> {
         Endpoint::File(path) => path,
         Endpoint::Http(url) => return check_trust(scope, url, &source.trust),
     };
-    match file::read(path).and_then(|text| KeySet::parse(&text)) {
+    match file::read(path).and_then(|text| Ok(KeySet::parse(&text)?)) {
         Ok(keys) => {
             source.keys.store(Arc::new(keys));
             Vec::new()
         }
-        Err(reason) => vec![Finding {
+        Err(error) => vec![Finding {
             severity: Severity::Error,
+            kind: FindingKind::Authentication,
+            origin: None,
             key: quote(&scope.name_of(URL)),
             value: Some(quote(&source.endpoint.to_string())),
-            rule: format!("yields no keys to validate tokens: {reason}"),
+            rule: format!("yields no keys to validate tokens: {error:#}"),
             fix: "name a readable file with a key set (JWKS)".to_owned(),
         }],
     }
@@ -71,10 +74,14 @@ async fn follow_file(source: &KeySource, path: &Path) {
         match read {
             Ok(text) if text == last => {}
             Ok(text) => {
-                accept(source, KeySet::parse(&text), &mut failures);
+                accept(
+                    source,
+                    KeySet::parse(&text).map_err(Into::into),
+                    &mut failures,
+                );
                 last = text;
             }
-            Err(reason) => accept(source, Err(reason), &mut failures),
+            Err(error) => accept(source, Err(error), &mut failures),
         }
         sleep(FILE_PERIOD).await;
     }
@@ -111,18 +118,24 @@ async fn follow_url(source: &KeySource, url: &HttpUrl) {
     }
 }
 
-pub(super) async fn fetch(url: &HttpUrl, source: &KeySource) -> Result<KeySet, String> {
+pub(super) async fn fetch(url: &HttpUrl, source: &KeySource) -> anyhow::Result<KeySet> {
     let client = Client::new(url, &source.trust, [TIMEOUT; 2]).await?;
     let answer = client.send(url, Call::like_java(&source.proxies)).await?;
-    let keys = match answer.status {
-        StatusCode::OK => KeySet::parse(&answer.body),
-        status => Err(format!("the response is {status}")),
-    };
-    keys.map_err(|reason| format!("{}: {reason}", answer.source))
+
+    let Answer {
+        status,
+        body,
+        source: responder,
+    } = answer;
+    ensure!(
+        status == StatusCode::OK,
+        "{responder}: the response is {status}"
+    );
+    KeySet::parse(&body).context(responder)
 }
 
 /// Uses the new keys or, after a failure, keeps the old ones.
-fn accept(source: &KeySource, keys: Result<KeySet, String>, failures: &mut Failures) {
+fn accept(source: &KeySource, keys: anyhow::Result<KeySet>, failures: &mut Failures) {
     let endpoint = &source.endpoint;
     match keys {
         Ok(keys) => {
@@ -132,7 +145,12 @@ fn accept(source: &KeySource, keys: Result<KeySet, String>, failures: &mut Failu
             }
             source.keys.store(Arc::new(keys));
         }
-        Err(reason) if failures.is_due(&reason) => {
+        Err(error) => {
+            let reason = format!("{error:#}");
+            if !failures.is_due(&reason) {
+                return;
+            }
+
             let consequence = if source.keys.load().is_empty() {
                 "no client can log in with OAUTHBEARER until this works"
             } else {
@@ -142,6 +160,5 @@ fn accept(source: &KeySource, keys: Result<KeySet, String>, failures: &mut Failu
                 "Cannot load OAUTHBEARER keys from {endpoint} ({consequence}): {reason}"
             );
         }
-        Err(_) => {}
     }
 }

@@ -14,7 +14,7 @@ pub use tokens::{follow_tokens, load_token, renew};
 
 use super::http::{self, BYTES_MAX};
 use crate::auth::oauth::{HttpUrl, Trust};
-use crate::config::{Finding, Scope, Severity};
+use crate::config::{Finding, FindingKind, Scope, Severity};
 
 const JAAS: &str = "sasl.jaas.config";
 
@@ -22,6 +22,8 @@ const JAAS: &str = "sasl.jaas.config";
 fn check_trust(scope: &Scope, url: &HttpUrl, trust: &Trust) -> Vec<Finding> {
     let refusal = http::load_tls(url, trust).err().map(|reason| Finding {
         severity: Severity::Error,
+        kind: FindingKind::Tls,
+        origin: None,
         key: quote(&scope.name_of(JAAS)),
         value: Some("[hidden]".to_owned()),
         rule: format!("has invalid options for TLS: {reason}"),

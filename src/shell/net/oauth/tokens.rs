@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::{Context as _, anyhow};
 use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::HeaderValue;
@@ -16,7 +17,7 @@ use super::file;
 use super::http::{Answer, Call, Client};
 use super::{JAAS, check_trust};
 use crate::auth::oauth::{Origin, Request, TokenSource};
-use crate::config::{Finding, Scope, Severity};
+use crate::config::{Finding, FindingKind, Scope, Severity};
 use crate::net::wall_clock;
 
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
@@ -46,12 +47,14 @@ pub fn load_token(scope: &Scope, tokens: &TokenSource) -> Vec<Finding> {
         }
         Origin::Provider(request) => return check_request(scope, request),
     };
-    let accepted = token.and_then(|token| tokens.accept(&token, now, chance()));
-    let refusal = accepted.err().map(|reason| Finding {
+    let accepted = token.and_then(|token| Ok(tokens.accept(&token, now, chance())?));
+    let refusal = accepted.err().map(|error| Finding {
         severity: Severity::Error,
+        kind: FindingKind::Authentication,
+        origin: None,
         key: quote(&scope.name_of(key)),
         value: Some(value),
-        rule: format!("yields no token for logins at other controllers: {reason}"),
+        rule: format!("yields no token for logins at {}: {error:#}", scope.peers()),
         fix: "name a readable file with a valid token (JWT)".to_owned(),
     });
     Vec::from_iter(refusal)
@@ -62,6 +65,8 @@ fn check_request(scope: &Scope, request: &Request) -> Vec<Finding> {
     if let Err(reason) = request.content(wall_clock(), file::read) {
         findings.push(Finding {
             severity: Severity::Error,
+            kind: FindingKind::Authentication,
+            origin: None,
             key: quote(&scope.name_of(URL)),
             value: Some(quote(&request.url.to_string())),
             rule: format!("needs an assertion, but {reason}"),
@@ -87,7 +92,8 @@ pub async fn follow_tokens(tokens: Arc<TokenSource>) {
                 }
                 sleep(RENEWAL_PERIOD_MIN).await;
             }
-            Err(reason) => {
+            Err(error) => {
+                let reason = format!("{error:#}");
                 if failures.is_due(&reason) {
                     tracing::warn!("Cannot renew the OAUTHBEARER token: {reason}");
                 }
@@ -101,28 +107,30 @@ pub async fn follow_tokens(tokens: Arc<TokenSource>) {
 ///
 /// # Errors
 /// The reason, without secrets.
-pub async fn renew(tokens: &TokenSource) -> Result<(), String> {
+pub async fn renew(tokens: &TokenSource) -> anyhow::Result<()> {
     let token = match &tokens.origin {
         Origin::UnsecuredIssuer(own) => own.token(wall_clock()),
         Origin::File(path) => {
             let read = file::read_later(path.clone()).await;
-            text(read.map_err(|reason| format!("the file {} {reason}", path.display()))?)
+            text(read.map_err(|error| anyhow!("the file {} {error:#}", path.display()))?)
         }
         Origin::Provider(request) => fetch(request).await?,
     };
-    tokens.accept(&token, wall_clock(), chance())
+    Ok(tokens.accept(&token, wall_clock(), chance())?)
 }
 
 /// A token of the identity provider.
-pub(super) async fn fetch(request: &Request) -> Result<String, String> {
+pub(super) async fn fetch(request: &Request) -> anyhow::Result<String> {
     let timeouts = [request.connect_timeout, request.read_timeout];
     let timeouts = timeouts.map(|timeout| timeout.unwrap_or(TIMEOUT));
     let client = Client::new(&request.url, &request.trust, timeouts).await?;
+
     let own = request.clone();
     let content = tokio::task::spawn_blocking(move || own.content(wall_clock(), file::read)).await;
-    let (authorization, form) = content.map_err(|_| "this node is stopping")??;
+    let (authorization, form) = content.map_err(|_| anyhow!("this node is stopping"))??;
     let authorization = authorization.map(HeaderValue::try_from).transpose();
-    let mut authorization = authorization.map_err(|_| "the client credentials cannot be sent")?;
+    let mut authorization =
+        authorization.map_err(|_| anyhow!("the client credentials cannot be sent"))?;
     if let Some(value) = &mut authorization {
         value.set_sensitive(true);
     }
@@ -131,24 +139,24 @@ pub(super) async fn fetch(request: &Request) -> Result<String, String> {
         authorization,
         ..Call::like_java(&request.proxies)
     };
+
     let mut retries = Retries::new(request.retry_backoff, request.retry_max);
     loop {
         let answer = client.send(&request.url, call.clone()).await;
-        let (reason, is_final) = match answer {
+        let (error, is_final) = match answer {
             Ok(answer)
                 if matches!(answer.status.as_u16(), 200 | 201) && !answer.body.is_empty() =>
             {
-                let token = Request::token(&answer.body);
-                return token.map_err(|reason| format!("{}: {reason}", answer.source));
+                return Request::token(&answer.body).context(answer.source);
             }
             Ok(answer) => {
                 let is_final = FINAL.contains(&answer.status.as_u16());
-                (format!("{}: {}", answer.source, refusal(&answer)), is_final)
+                (anyhow!("{}: {}", answer.source, refusal(&answer)), is_final)
             }
-            Err(reason) => (reason, false),
+            Err(error) => (error.into(), false),
         };
         if is_final || !retries.wait().await {
-            return Err(reason);
+            return Err(error);
         }
     }
 }

@@ -3,9 +3,9 @@
 use kraftd_core::types::quote;
 
 use super::load::Loaded;
-use super::x509::fold;
 use crate::config::Scope;
 use crate::config::report::Problem;
+use crate::pki::fold;
 
 /// # Errors
 /// The first rule that the change from `old` to `new` violates.

@@ -8,7 +8,7 @@ use kraftd_core::types::quote;
 
 use super::host;
 use super::words::{Cause, Rejection};
-use super::x509::{Certificate, GeneralName, is_host_name};
+use crate::pki::{Certificate, GeneralName, is_host_name};
 
 /// Limits the work for one certificate: the number of its names times that of the constraints.
 const COMPARISONS_MAX: usize = 250_000;

@@ -5,8 +5,8 @@ use kraftd_common::certificate::{Handshake, Validity};
 use kraftd_core::types::Timestamp;
 use rustls::pki_types::{CertificateDer, UnixTime};
 
-use super::x509::Certificate;
 use crate::net::wall_clock;
+use crate::pki::Certificate;
 
 const DAY_MS: i64 = 86_400_000;
 

@@ -6,21 +6,22 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use super::load::Entry;
 use super::trust::Trust;
 use super::words::Role;
-use super::x509::{Certificate, Naming};
-use super::{host, principals, stores};
-use crate::auth::pkcs::der::{self, Value};
+use super::{host, principals};
+pub use crate::pki::fuzz::without_mac;
+use crate::pki::{self, Certificate, Naming};
 
 const HOST: &str = "node1.kafka.test";
 
 /// Whether a peer with all but the last of these certificates passes in a role, if the last one is
 /// trusted.
 #[must_use]
-pub fn chain(mut bytes: &[u8], algorithms: WebPkiSupportedAlgorithms) -> bool {
-    let mut all = Vec::new();
-    while let Some((value, rest)) = Value::split(bytes) {
-        all.push(CertificateDer::from(value.raw.to_vec()));
-        bytes = rest;
-    }
+pub fn chain(bytes: &[u8], algorithms: WebPkiSupportedAlgorithms) -> bool {
+    let values = pki::fuzz::split_values(bytes);
+    let all = Vec::from_iter(
+        values
+            .into_iter()
+            .map(|der| CertificateDer::from(der.to_vec())),
+    );
     let [own, others @ .., trusted] = &all[..] else {
         return false;
     };
@@ -38,23 +39,12 @@ pub fn chain(mut bytes: &[u8], algorithms: WebPkiSupportedAlgorithms) -> bool {
 /// Whether a JKS or PKCS12 store opens.
 #[must_use]
 pub fn store(bytes: &[u8], password: Option<&str>) -> bool {
-    stores::read(bytes, password, password).is_ok_and(|it| !Entry::all(&it).is_empty())
-}
-
-/// A PKCS12 store without its MAC, which is optional.
-#[must_use]
-pub fn without_mac(bytes: &[u8]) -> Option<Vec<u8>> {
-    let store = der::from_ber(bytes)?;
-    let [version, content, _] = Value::parse(&store)?.fields(der::SEQUENCE)?;
-    Some(der::wrap(
-        der::SEQUENCE,
-        &[version.raw, content.raw].concat(),
-    ))
+    pki::read_store(bytes, password, password).is_ok_and(|it| !Entry::all(&it).is_empty())
 }
 
 /// Whether a PEM text has a key or certificates.
 #[must_use]
 pub fn pem(text: &str, password: &str) -> bool {
-    let keys = [None, Some(password)].map(|it| stores::pem_key(text, it));
-    stores::pem_certificates(text).is_ok() || keys.iter().any(Result::is_ok)
+    let keys = [None, Some(password)].map(|it| pki::pem_key(text, it));
+    pki::pem_certificates(text).is_ok() || keys.iter().any(Result::is_ok)
 }

@@ -1,11 +1,12 @@
 //! Checks whether a certificate is for a host, by Java's rules: with the DNS names in
 //! subjectAltName or, without any, with the CN of the subject.
 
+use std::fmt;
 use std::net::IpAddr;
 
 use kraftd_core::types::quote;
 
-use super::x509::{Certificate, GeneralName};
+use crate::pki::{Certificate, GeneralName};
 
 /// The hosts and addresses that a certificate is for.
 pub(super) fn names<'a>(certificate: &'a Certificate<'_>) -> Vec<GeneralName<'a>> {
@@ -45,27 +46,43 @@ pub(super) fn matching<'a>(certificate: &'a Certificate<'_>, host: &str) -> Vec<
     names
 }
 
-/// # Errors
-/// Why the certificate is not for the host, as the end of a sentence about it.
-pub(super) fn check(certificate: &Certificate<'_>, host: &str) -> Result<(), String> {
+/// A certificate is not for a host. The message is a predicate of the certificate.
+#[derive(Debug, thiserror::Error)]
+pub(super) struct HostMismatch {
+    host: String,
+    /// The certificate's addresses if `host` is an address, and otherwise its host names.
+    names: Vec<String>,
+    /// A name for which Java ignores all of subjectAltName.
+    invalid_name: Option<String>,
+}
+
+impl fmt::Display for HostMismatch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "is not for the host \"{}\" ", quote(&self.host))?;
+        match &self.invalid_name {
+            Some(name) => write!(f, "(subjectAltName has the invalid name {})", quote(name)),
+            None if self.names.is_empty() => f.write_str("(names: none of this kind)"),
+            None => write!(f, "(names: {})", quote(&self.names.join(", "))),
+        }
+    }
+}
+
+pub(super) fn check(certificate: &Certificate<'_>, host: &str) -> Result<(), HostMismatch> {
     if !matching(certificate, host).is_empty() {
         return Ok(());
     }
-    let (mut names, is_address) = (names(certificate), host.parse::<IpAddr>().is_ok());
-    names.retain(|it| matches!(it, GeneralName::Address(_)) == is_address);
+
+    let is_address = host.parse::<IpAddr>().is_ok();
+    let mut names = names(certificate);
+    names.retain(|name| matches!(name, GeneralName::Address(_)) == is_address);
+
     let mut alternative = certificate.extensions.names.iter();
-    let detail = match alternative.find(|it| !it.is_valid_name()) {
-        Some(name) => format!(
-            "subjectAltName has the invalid name {}",
-            quote(&name.to_string())
-        ),
-        None if names.is_empty() => "names: none of this kind".to_owned(),
-        None => format!("names: {}", quote(&list(&names))),
-    };
-    Err(format!(
-        "is not for the host \"{}\" ({detail})",
-        quote(host)
-    ))
+    let invalid_name = alternative.find(|name| !name.is_valid_name());
+    Err(HostMismatch {
+        host: host.to_owned(),
+        names: names.iter().map(ToString::to_string).collect(),
+        invalid_name: invalid_name.map(ToString::to_string),
+    })
 }
 
 /// Whether `pattern` matches `domain` or a host below it; with a leading dot, only one below it.

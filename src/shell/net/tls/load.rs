@@ -9,7 +9,6 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{ClientConfig, ServerConfig};
 
-use super::content::Content;
 use super::expiry::Urgency;
 use super::own::{OwnKey, OwnKeys};
 use super::principals::{self, Principals};
@@ -17,11 +16,12 @@ use super::rules::Rules;
 use super::settings::{ClientAuth, Settings, Source, Usage};
 use super::trust::Trust;
 use super::verify::{Clients, Servers};
-use super::x509::{Certificate, Naming};
 use super::{outdated, signature, sources, words};
 use crate::config::report::{Problem, Report};
 use crate::config::{Finding, Scope, SecurityProtocol, Severity, jvm};
 use crate::net::wall_clock;
+use crate::pki::StoreContent;
+use crate::pki::{Certificate, Naming};
 
 /// The data for handshakes, built from one state of the settings and files.
 pub(super) struct Loaded {
@@ -337,7 +337,7 @@ pub(super) struct Entry {
 
 impl Entry {
     /// All entries of a store, sorted by alias.
-    pub(super) fn all(content: &Content) -> Vec<Self> {
+    pub(super) fn all(content: &StoreContent) -> Vec<Self> {
         let keys = content.keys.iter();
         let keys = keys.filter_map(|entry| Some((&entry.alias, entry.chain.first()?)));
         let trusted = content.trusted.iter();

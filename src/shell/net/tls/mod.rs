@@ -2,17 +2,14 @@
 
 mod changes;
 mod constraints;
-mod content;
+mod error;
 mod expiry;
 pub mod fuzz;
 mod host;
-mod jks;
 mod load;
 mod outdated;
 mod own;
 mod path;
-mod pem;
-mod pkcs12;
 mod policies;
 mod principals;
 mod reload;
@@ -21,16 +18,15 @@ mod self_test;
 mod settings;
 mod signature;
 mod sources;
-mod stores;
 mod trust;
 mod verify;
 mod words;
-mod x509;
 
 use std::sync::Arc;
 use std::{fmt, io};
 
 use arc_swap::ArcSwap;
+pub use error::{AcceptError, TlsConfigError};
 pub use expiry::{Expiry, Urgency};
 use kraftd_core::types::Principal;
 use load::Loaded;
@@ -90,10 +86,10 @@ impl Tls {
     /// optional. Without a trust store, the public CAs of the system are trusted.
     ///
     /// # Errors
-    /// A message with the key to correct.
-    pub fn client(scope: &Scope) -> Result<Self, String> {
+    /// The findings, which name the config to correct.
+    pub fn client(scope: &Scope) -> Result<Self, TlsConfigError> {
         let client = Self::new(scope, Usage::Client, None);
-        let (client, _) = client.map_err(|findings| reload::sentence(&findings))?;
+        let (client, _) = client.map_err(|findings| TlsConfigError { findings })?;
         Ok(client)
     }
 
@@ -119,13 +115,13 @@ impl Tls {
     /// thread; it is cheap if nothing changed.
     ///
     /// # Errors
-    /// A message for the log if the changed stores are unusable: the old ones remain in use.
+    /// If the changed stores are unusable: the old ones remain in use.
     /// Further calls return `false` until the next change.
-    pub fn reload(&self, scope: &Scope) -> Result<bool, String> {
+    pub fn reload(&self, scope: &Scope) -> Result<bool, TlsConfigError> {
         self.reload_at(scope, UnixTime::now())
     }
 
-    fn reload_at(&self, scope: &Scope, now: UnixTime) -> Result<bool, String> {
+    fn reload_at(&self, scope: &Scope, now: UnixTime) -> Result<bool, TlsConfigError> {
         let Shared { loaded, watch } = &*self.shared;
         let new = watch.load(scope, &loaded.load(), now)?;
         let is_new = new.is_some();
@@ -140,42 +136,35 @@ impl Tls {
     /// be dropped at any time.
     ///
     /// # Errors
-    /// A message for the log. The connection is closed.
-    pub async fn accept(&self, tcp: TcpStream) -> Result<(Stream, Principal), String> {
+    /// If the handshake fails. The connection is closed.
+    pub async fn accept(&self, tcp: TcpStream) -> Result<(Stream, Principal), AcceptError> {
         let mut first = [0];
         match tcp.peek(&mut first).await {
-            Ok(0) => return Err("The client closed the connection before the TLS handshake".into()),
+            Ok(0) => return Err(AcceptError::Closed),
             Ok(_) if first[0] == HANDSHAKE => {}
             // Sends no alert: a Java client without TLS would read it as the length of a response.
-            Ok(_) => {
-                return Err(
-                    "The client does not use TLS, but this listener does (check \
-                            security.protocol of the client)"
-                        .into(),
-                );
-            }
-            Err(error) => return Err(format!("The connection failed: {error}")),
+            Ok(_) => return Err(AcceptError::NotTls),
+            Err(cause) => return Err(AcceptError::Connection { cause }),
         }
+
         aside::run(Self::accept_with(self.shared.loaded.load_full(), tcp)).await
     }
 
     async fn accept_with(
         loaded: Arc<Loaded>,
         tcp: TcpStream,
-    ) -> Result<(Stream, Principal), String> {
+    ) -> Result<(Stream, Principal), AcceptError> {
         let acceptor = TlsAcceptor::from(Arc::clone(&loaded.server));
         let stream = acceptor.accept(tcp).await;
-        let stream = stream.map_err(|error| {
-            let reason = words::handshake(&error, Role::Client);
-            match loaded
-                .keys
-                .first_to_end()
-                .filter(|_| words::rejects_certificate(&error))
-            {
-                Some(key) => format!("{reason}: {key}"),
-                None => reason,
+        let stream = stream.map_err(|cause| match loaded.keys.first_to_end() {
+            // The client's alert gives no reason, but the names and dates usually show it.
+            Some(key) if words::rejects_certificate(&cause) => {
+                let certificate = key.to_string();
+                AcceptError::LocalCertificateRejected { cause, certificate }
             }
+            _ => AcceptError::Handshake { cause },
         })?;
+
         let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let mut principal = Principal::default();
         if let (Some(principals), [own, ..]) = (&loaded.principals, certificates) {
@@ -187,13 +176,8 @@ impl Tls {
     /// Performs the handshake with a server at `host`, the name in the voter set or configuration.
     ///
     /// # Errors
-    /// A message for the log. The connection is closed.
-    pub async fn connect(&self, tcp: TcpStream, host: &str) -> Result<Stream, String> {
-        self.handshake(tcp, host).await.map_err(|it| it.to_string())
-    }
-
-    /// Like [`Self::connect`], with an error for [`Self::is_refusal`].
-    pub(crate) async fn handshake(&self, tcp: TcpStream, host: &str) -> io::Result<Stream> {
+    /// If the handshake fails. The connection is closed.
+    pub async fn connect(&self, tcp: TcpStream, host: &str) -> io::Result<Stream> {
         let loaded = self.shared.loaded.load_full();
         let (mut client, offer) = (loaded.client.clone(), own::Offer::new(&loaded.keys));
         client.client_auth_cert_resolver = Arc::clone(&offer) as _;

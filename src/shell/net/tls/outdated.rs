@@ -10,7 +10,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use webpki::{EndEntityCert, Error, KeyUsage, anchor_from_trusted_cert};
 
 use super::words::{Rejection, Role};
-use super::x509::{Certificate, Name};
+use crate::pki::{Certificate, Name};
 
 /// Further peers cause no warning.
 const PEERS_MAX: usize = 100;

@@ -10,14 +10,33 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::{SignatureAlgorithm, SignatureScheme};
 
-use super::content::KeyEntry;
 use super::expiry::Expiry;
-use super::x509::{Certificate, Name, PublicKey};
 use super::{host, signature, words};
-use crate::auth::pkcs::der::Value;
+use crate::pki::{Certificate, CertificateError, KeyEntry, Name, PublicKey};
 
 const USABLE: &str =
     "usable types are RSA from 2048 bits, EC on P-256, P-384 or P-521, and Ed25519";
+
+/// Why a key of the keystore is unusable. The message is a predicate of the key.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum KeyEntryError {
+    #[error("has no certificate")]
+    NoCertificate,
+    #[error("has a certificate that {0}")]
+    Certificate(CertificateError),
+    #[error("is {0} ({USABLE})")]
+    Unsupported(signature::Unsupported),
+    #[error("is locked")]
+    Locked,
+    #[error("is damaged or of another type ({USABLE})")]
+    InvalidPrivateKey,
+    #[error("has no public key")]
+    NoPublicKey,
+    #[error("is damaged")]
+    InvalidPublicKey,
+    #[error("does not fit its certificate")]
+    CertificateMismatch,
+}
 
 /// The keys that are used, one of each type.
 #[derive(Debug)]
@@ -39,52 +58,47 @@ pub(super) struct OwnKey {
 }
 
 impl OwnKey {
-    /// # Errors
-    /// Why the entry is unusable, as the end of a sentence about it.
     pub(super) fn new(
         entry: KeyEntry,
         provider: &rustls::crypto::CryptoProvider,
-    ) -> Result<Self, String> {
-        let [first, ..] = entry.chain.as_slice() else {
-            return Err("has no certificate".to_owned());
-        };
-        let certificate = Certificate::parse(first)
-            .map_err(|reason| format!("has a certificate that {reason}"))?;
+    ) -> Result<Self, KeyEntryError> {
+        let first = entry.chain.first().ok_or(KeyEntryError::NoCertificate)?;
+        let certificate = Certificate::parse(first).map_err(KeyEntryError::Certificate)?;
         if let Some(key) = signature::unusable(&certificate.key, true) {
-            return Err(format!("is {key} ({USABLE})"));
+            return Err(KeyEntryError::Unsupported(key));
         }
-        let key = entry.key.ok_or("is locked")?;
+
+        let key = entry.key.ok_or(KeyEntryError::Locked)?;
         let key = provider
             .key_provider
             .load_private_key(PrivateKeyDer::from(key))
-            .map_err(|_| format!("is damaged or of another type ({USABLE})"))?;
-        let public = key.public_key().ok_or("has no public key")?;
-        let public = Value::parse(&public).and_then(PublicKey::read);
-        if public.ok_or("is damaged")?.bytes != certificate.key.bytes {
-            return Err("does not fit its certificate".to_owned());
+            .map_err(|_| KeyEntryError::InvalidPrivateKey)?;
+        let public = key.public_key().ok_or(KeyEntryError::NoPublicKey)?;
+        let public = PublicKey::parse(&public).ok_or(KeyEntryError::InvalidPublicKey)?;
+        if public.bytes != certificate.key.bytes {
+            return Err(KeyEntryError::CertificateMismatch);
         }
-        let (starts, ends) = (certificate.starts, certificate.ends);
+
         // An intermediate certificate may expire first. Peers ignore an expired one if they can.
-        let chain = entry
-            .chain
-            .iter()
-            .filter_map(|it| Certificate::parse(it).ok());
-        let valid = chain
-            .map(|it| (it.starts, it.ends))
-            .filter(|(_, end)| *end > UnixTime::now());
-        let periods = [(starts, ends)].into_iter().chain(valid);
-        let (lifetime_starts, ends) = periods.min_by_key(|it| it.1).unwrap_or((starts, ends));
-        let issuers = entry
-            .chain
-            .iter()
-            .filter_map(|it| Certificate::parse(it).ok());
+        let chain = entry.chain.iter();
+        let chain = Vec::from_iter(chain.filter_map(|der| Certificate::parse(der).ok()));
+        let valid = chain.iter().filter(|link| link.ends > UnixTime::now());
+        let first_to_end = [&certificate]
+            .into_iter()
+            .chain(valid)
+            .min_by_key(|link| link.ends);
+        let first_to_end = first_to_end.unwrap_or(&certificate);
+
         Ok(Self {
             subject: certificate.subject.to_string(),
             issuer: certificate.issuer.to_string(),
-            starts,
-            ends,
-            lifetime_starts,
-            issuers: issuers.map(|it| it.issuer.canonical).collect(),
+            starts: certificate.starts,
+            ends: first_to_end.ends,
+            lifetime_starts: first_to_end.starts,
+            issuers: chain
+                .iter()
+                .map(|link| link.issuer.canonical.clone())
+                .collect(),
             alias: entry.alias,
             certified: Arc::new(CertifiedKey::new(entry.chain.clone(), key)),
         })
@@ -157,7 +171,7 @@ impl ResolvesClientCert for Offer {
         schemes: &[SignatureScheme],
     ) -> Option<Arc<CertifiedKey>> {
         let authorities = authorities.iter();
-        let authorities = authorities.filter_map(|name| Name::read(Value::parse(name)?));
+        let authorities = authorities.filter_map(|name| Name::parse(name));
         let authorities: Vec<_> = authorities.collect();
         let names: Vec<_> = authorities.iter().map(|it| &it.canonical).collect();
         let fits =

@@ -4,8 +4,8 @@
 use rustls::pki_types::UnixTime;
 
 use super::words::{self, Cause, Rejection, Role};
-use super::x509::Certificate;
 use super::{constraints, policies};
+use crate::pki::Certificate;
 
 /// Bits of keyUsage.
 const DIGITAL_SIGNATURE: u8 = 0x80;
@@ -110,8 +110,10 @@ fn check_dates(certificate: &Certificate<'_>, now: UnixTime) -> Result<(), Rejec
 }
 
 fn check_extensions(certificate: &Certificate<'_>) -> Result<(), Rejection> {
-    let unresolved = certificate.extensions.unresolved.clone();
-    unresolved.map_or(Ok(()), |why| Err(why.into()))
+    match &certificate.extensions.unresolved {
+        Some(error) => Err(error.clone().into()),
+        None => Ok(()),
+    }
 }
 
 fn may_sign(certificate: &Certificate<'_>) -> bool {

@@ -4,10 +4,19 @@
 use std::collections::HashSet;
 
 use super::words::Rejection;
-use super::x509::{Certificate, Extensions};
+use crate::pki::{Certificate, Extensions};
 
 /// anyPolicy.
 const ANY: &str = "2.5.29.32.0";
+
+/// Why the policies of one certificate are invalid.
+#[derive(Debug, thiserror::Error)]
+enum PolicyError {
+    #[error("has critical certificatePolicies with a CPS or a user notice")]
+    CriticalQualifier,
+    #[error("has a mapping of anyPolicy")]
+    AnyPolicyMapped,
+}
 
 /// The state on the way from the anchor to the peer.
 struct State<'a> {
@@ -30,7 +39,7 @@ pub(super) fn check(path: &[&Certificate<'_>]) -> Result<(), Rejection> {
     };
     for (at, certificate) in path.iter().enumerate().rev() {
         let checked = state.add(certificate, at == 0);
-        checked.map_err(|why| Rejection::from(why.to_owned()).at(at, certificate))?;
+        checked.map_err(|error| Rejection::from(error.to_string()).at(at, certificate))?;
     }
     if state.until_required == 0 && state.valid.is_empty() {
         let why = "lacks a certificate policy that its chain requires";
@@ -40,7 +49,7 @@ pub(super) fn check(path: &[&Certificate<'_>]) -> Result<(), Rejection> {
 }
 
 impl<'a> State<'a> {
-    fn add(&mut self, certificate: &'a Certificate<'_>, is_peer: bool) -> Result<(), &'static str> {
+    fn add(&mut self, certificate: &'a Certificate<'_>, is_peer: bool) -> Result<(), PolicyError> {
         let counts = is_peer || !certificate.is_self_issued();
         let own = &certificate.extensions;
         self.narrow(own, self.until_no_any > 0 || !counts)?;
@@ -61,10 +70,10 @@ impl<'a> State<'a> {
     }
 
     /// Keeps the policies that the certificate has too.
-    fn narrow(&mut self, own: &'a Extensions<'_>, allows_any: bool) -> Result<(), &'static str> {
+    fn narrow(&mut self, own: &'a Extensions<'_>, allows_any: bool) -> Result<(), PolicyError> {
         let above = std::mem::take(&mut self.valid);
         if own.has_critical_qualifier && !above.is_empty() {
-            return Err("has critical certificatePolicies with a CPS or a user notice");
+            return Err(PolicyError::CriticalQualifier);
         }
         if allows_any && own.policies.iter().any(|it| it == ANY) {
             self.valid.extend(&above);
@@ -75,12 +84,12 @@ impl<'a> State<'a> {
         Ok(())
     }
 
-    fn map(&mut self, all: &'a [[String; 2]], may_map: bool) -> Result<(), &'static str> {
+    fn map(&mut self, all: &'a [[String; 2]], may_map: bool) -> Result<(), PolicyError> {
         let above = self.valid.clone();
         let pairs = all.iter().map(|it| it.each_ref().map(String::as_str));
         for pair in pairs.clone() {
             if pair.contains(&ANY) {
-                return Err("has a mapping of anyPolicy");
+                return Err(PolicyError::AnyPolicyMapped);
             }
             self.valid.remove(pair[0]);
         }

@@ -2,10 +2,11 @@
 
 use kraftd_core::types::quote;
 
+use super::error::AcceptError;
 use super::outdated::Warnings;
 use super::rules::Rules;
 use super::settings::NAMING;
-use super::x509::{Certificate, Name, Naming};
+use crate::pki::{Certificate, Name, Naming};
 
 pub(super) const CHECK_ACLS: &str =
     "check that ACLs, super.users and mapping rules have the first name";
@@ -31,22 +32,22 @@ impl Principals {
     }
 
     /// The name of the principal of a verified certificate.
-    ///
-    /// # Errors
-    /// A message for the log.
-    pub(super) fn of_client(&self, certificate: &[u8]) -> Result<String, String> {
-        let subject = Certificate::parse(certificate)?.subject;
+    pub(super) fn of_client(&self, certificate: &[u8]) -> Result<String, AcceptError> {
+        let certificate = Certificate::parse(certificate);
+        let subject = certificate
+            .map_err(|cause| AcceptError::ClientCertificate { cause })?
+            .subject;
+
         if let Some(difference) = difference(&subject, self.naming)
             && self.warnings.is_first(&subject)
         {
             tracing::warn!("A client's certificate has {difference}; {CHECK_ACLS}");
         }
-        self.map(&subject).ok_or_else(|| {
-            format!(
-                "No rule of ssl.principal.mapping.rules fits the client's certificate \"{}\"",
-                quote(&subject.text(self.naming))
-            )
-        })
+
+        self.map(&subject)
+            .ok_or_else(|| AcceptError::NoMappingRule {
+                subject: subject.text(self.naming),
+            })
     }
 }
 

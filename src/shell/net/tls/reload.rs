@@ -6,12 +6,13 @@ use std::sync::{Mutex, PoisonError};
 use kraftd_core::types::quote;
 use rustls::pki_types::UnixTime;
 
+use super::error::TlsConfigError;
 use super::load::{Loaded, load};
 use super::self_test::SelfTest;
 use super::settings::Usage;
 use super::{changes, words};
 use crate::config::report::{Problem, Report};
-use crate::config::{Finding, Scope, Secret};
+use crate::config::{Scope, Secret};
 
 /// The settings that Java's controller can change at runtime. It stores changes of other settings
 /// without applying them.
@@ -106,7 +107,7 @@ impl Watch {
         scope: &Scope,
         old: &Loaded,
         now: UnixTime,
-    ) -> Result<Option<Loaded>, String> {
+    ) -> Result<Option<Loaded>, TlsConfigError> {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let texts = texts(scope);
         let scope = self.scope.with(changed(scope, &texts));
@@ -115,6 +116,7 @@ impl Watch {
         if state == seen.state && !is_due {
             return Ok(None);
         }
+
         let loaded = load(&scope, self.usage);
         // A file that changed meanwhile may have been read partially: the next call reads it again.
         if State::new(&scope, state.texts.clone()) != state {
@@ -124,15 +126,19 @@ impl Watch {
             state,
             retry_at: None,
         };
+
         let mut report = Report::new(&scope);
-        let (new, _) = loaded.map_err(|findings| sentence(&findings))?;
+        let (new, _) = loaded.map_err(|findings| TlsConfigError { findings })?;
         let checked = changes::check(&scope, old, &new);
         let checked = checked.and_then(|()| check_dates(old, &new, now, &mut seen.retry_at));
         let mut tests = self.self_test.iter();
-        let checked = checked.and_then(|()| tests.try_for_each(|it| it.compare(old, &new, now)));
+        let checked =
+            checked.and_then(|()| tests.try_for_each(|test| test.compare(old, &new, now)));
         match report.take(checked) {
             Some(()) => Ok(Some(new)),
-            None => Err(sentence(&report.found)),
+            None => Err(TlsConfigError {
+                findings: report.found,
+            }),
         }
     }
 }
@@ -176,13 +182,4 @@ fn check_dates(
         return Err(Problem::error("ssl.keystore.location", rule, fix));
     }
     Ok(())
-}
-
-/// The first finding that is an error.
-pub(super) fn sentence(findings: &[Finding]) -> String {
-    let refusal = findings.iter().find(|finding| finding.refuses());
-    refusal.map_or_else(
-        || "TLS settings cannot be used".to_owned(),
-        ToString::to_string,
-    )
 }

@@ -8,9 +8,9 @@ use super::host;
 use super::load::Loaded;
 use super::own::OwnKey;
 use super::words::{self, Role};
-use super::x509::Certificate;
 use crate::config::Severity;
 use crate::config::report::Problem;
+use crate::pki::Certificate;
 
 const REPLACE: &str = "replace such certificates of all controllers, brokers and tools before you \
                        switch to kraftd, even if Java accepts them";
@@ -111,7 +111,7 @@ fn check_host(loaded: &Loaded, key: &OwnKey, host: &str) -> Result<(), Problem> 
         .and_then(|it| Certificate::parse(it).ok());
     let verdict = certificate.map_or(Ok(()), |it| host::check(&it, host));
     let fix = "add the host to subjectAltName, or use another host";
-    verdict.map_err(|why| problem(loaded, key, Role::Server, &why, fix))
+    verdict.map_err(|mismatch| problem(loaded, key, Role::Server, &mismatch.to_string(), fix))
 }
 
 fn check_principal(loaded: &Loaded, key: &OwnKey) -> Result<(), Problem> {

@@ -8,9 +8,9 @@ use rustls::crypto::CryptoProvider;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 
-use super::x509::Naming;
 use crate::config::report::{Problem, Report};
 use crate::config::{Secret, SecurityProtocol, Severity};
+use crate::pki::Naming;
 
 pub(super) const NAMING: &str = "kraftd.ssl.subject.names";
 

@@ -4,8 +4,7 @@ use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{AlgorithmIdentifier, alg_id};
 
 use super::words::{Cause, Rejection};
-use super::x509::{Algorithm, Certificate, KeyType, Pss, PublicKey};
-use crate::auth::pkcs::der::Value;
+use crate::pki::{Algorithm, Certificate, KeyType, Pss, PublicKey};
 
 const WRONG: &str = "is not signed by the CA of that name: the signature does not fit";
 
@@ -29,6 +28,23 @@ const NAMES: [(&str, &str); 16] = [
     ("1.3.36.3.3.2.8.1.1.11", "brainpoolP384r1"),
 ];
 
+/// A key or a signature algorithm that kraftd does not accept. The message is a noun phrase.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Unsupported {
+    #[error("a key of the type RSASSA-PSS")]
+    PssKey,
+    #[error("an RSA key of {bits} bits")]
+    RsaKeySize { bits: usize },
+    #[error("a key of the type {}", name(.id))]
+    KeyType { id: String },
+    #[error("{}", name(.id))]
+    Algorithm { id: String },
+    #[error("RSA-PSS and a salt of {bytes} bytes instead of {expected}")]
+    PssSalt { bytes: u32, expected: u32 },
+    #[error("RSA-PSS and two different hashes")]
+    PssHashes,
+}
+
 /// Checks a path that begins with the peer's certificate. It starts at the anchor, so that only
 /// keys of trusted CAs cause work.
 pub(super) fn check(
@@ -49,7 +65,7 @@ fn verify(
     key: &PublicKey<'_>,
     algorithms: WebPkiSupportedAlgorithms,
 ) -> Result<(), Rejection> {
-    let unsupported = |what: String| Rejection::unsupported(&format!("is signed with {what}"));
+    let unsupported = |what: Unsupported| Rejection::unsupported(&format!("is signed with {what}"));
     let key_type = key_type(key, false).map_err(unsupported)?;
     let id = signature_type(&certificate.algorithm, algorithms).map_err(unsupported)?;
     let (message, signature) = (certificate.signed, certificate.signature);
@@ -78,56 +94,54 @@ fn is_allowed(key: &PublicKey<'_>, used: Option<&Pss>) -> bool {
 }
 
 /// Describes a key that kraftd cannot use: that of a peer in handshakes, or else that of a CA.
-pub(super) fn unusable(key: &PublicKey<'_>, is_peer: bool) -> Option<String> {
+pub(super) fn unusable(key: &PublicKey<'_>, is_peer: bool) -> Option<Unsupported> {
     key_type(key, is_peer).err()
 }
 
-fn key_type(key: &PublicKey<'_>, is_peer: bool) -> Result<AlgorithmIdentifier, String> {
+fn key_type(key: &PublicKey<'_>, is_peer: bool) -> Result<AlgorithmIdentifier, Unsupported> {
     match &key.kind {
-        KeyType::Rsa { is_pss: true, .. } if is_peer => {
-            Err("a key of the type RSASSA-PSS".to_owned())
-        }
+        KeyType::Rsa { is_pss: true, .. } if is_peer => Err(Unsupported::PssKey),
         KeyType::Rsa {
             bits: 2048..=8192, ..
         } => Ok(alg_id::RSA_ENCRYPTION),
-        KeyType::Rsa { bits, .. } => Err(format!("an RSA key of {bits} bits")),
+        KeyType::Rsa { bits, .. } => Err(Unsupported::RsaKeySize { bits: *bits }),
         KeyType::Fixed(id) => Ok(*id),
-        KeyType::Unknown(id) => Err(format!("a key of the type {}", name(id))),
+        KeyType::Unknown(id) => Err(Unsupported::KeyType { id: id.clone() }),
     }
 }
 
-/// The algorithm in the encoding of rustls, or its name.
+/// The algorithm in the encoding of rustls.
 fn signature_type(
     algorithm: &Algorithm,
     algorithms: WebPkiSupportedAlgorithms,
-) -> Result<AlgorithmIdentifier, String> {
-    let Some(Pss {
-        hash,
-        mask_hash,
-        salt_bytes,
-    }) = &algorithm.pss
-    else {
-        // CAs differ in writing NULL parameters.
-        let is_same = |known: &AlgorithmIdentifier| {
-            let id = Value::split(known).filter(|it| matches!(it.1, [] | [5, 0]));
-            id.and_then(|it| it.0.oid()).as_ref() == Some(&algorithm.id)
-        };
-        let mut known = algorithms.all.iter().map(|it| it.signature_alg_id());
-        return known.find(is_same).ok_or_else(|| name(&algorithm.id));
+) -> Result<AlgorithmIdentifier, Unsupported> {
+    let Some(pss) = &algorithm.pss else {
+        let mut known = algorithms.all.iter().map(|known| known.signature_alg_id());
+        let same = known.find(|id| algorithm.is_same_as(id));
+        return same.ok_or_else(|| Unsupported::Algorithm {
+            id: algorithm.id.clone(),
+        });
     };
-    let (id, length) = match hash.as_str() {
+
+    // rustls verifies RSA-PSS only with one hash, and a salt as long as that hash.
+    let (id, expected) = match pss.hash.as_str() {
         "2.16.840.1.101.3.4.2.1" => (alg_id::RSA_PSS_SHA256, 32),
         "2.16.840.1.101.3.4.2.2" => (alg_id::RSA_PSS_SHA384, 48),
         "2.16.840.1.101.3.4.2.3" => (alg_id::RSA_PSS_SHA512, 64),
-        _ => return Err(name(hash)),
+        other => {
+            return Err(Unsupported::Algorithm {
+                id: other.to_owned(),
+            });
+        }
     };
-    match mask_hash == hash {
-        true if *salt_bytes == length => Ok(id),
-        true => Err(format!(
-            "RSA-PSS and a salt of {salt_bytes} bytes instead of {length}"
-        )),
-        false => Err("RSA-PSS and two different hashes".to_owned()),
+    if pss.mask_hash != pss.hash {
+        return Err(Unsupported::PssHashes);
     }
+    if pss.salt_bytes != expected {
+        let bytes = pss.salt_bytes;
+        return Err(Unsupported::PssSalt { bytes, expected });
+    }
+    Ok(id)
 }
 
 fn name(id: &str) -> String {

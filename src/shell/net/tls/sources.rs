@@ -7,11 +7,10 @@ use std::path::Path;
 use kraftd_core::types::quote;
 use rustls::pki_types::CertificateDer;
 
-use super::content::{Content, KeyEntry, StoreError};
 use super::settings::Source;
-use super::stores;
 use crate::config::report::Problem;
 use crate::config::{Secret, jvm};
+use crate::pki::{self, ForeignFormat, KeyEntry, PemError, StoreContent, StoreError};
 
 /// The names of the keys that configure a store.
 struct Names {
@@ -45,13 +44,13 @@ const STORE_BYTES_MAX: u64 = 16 << 20;
 pub(super) fn read_keys(
     source: &Source,
     key_password: Option<&Secret>,
-) -> Result<Content, Problem> {
+) -> Result<StoreContent, Problem> {
     let names = &KEY_STORE;
     let key_password = text(key_password);
     let (certificates, key) = match source {
         Source::Store { path, password } => {
             let password = text(password.as_ref());
-            let content = stores::read(&read(names, path)?, password, key_password.or(password));
+            let content = pki::read_store(&read(names, path)?, password, key_password.or(password));
             return content.map_err(|error| problem(error, names, Some(path), password));
         }
         Source::PemFile(path) => {
@@ -76,15 +75,15 @@ pub(super) fn read_keys(
         };
         move |error| problem(error, &names, path, None)
     };
-    let key = stores::pem_key(&key.0, key_password).map_err(failed("ssl.keystore.key"))?;
-    let chain = stores::pem_certificates(&certificates.0).map_err(failed(names.certificates))?;
-    Ok(Content {
+    let key = pki::pem_key(&key.0, key_password).map_err(failed("ssl.keystore.key"))?;
+    let chain = pki::pem_certificates(&certificates.0).map_err(failed(names.certificates))?;
+    Ok(StoreContent {
         keys: vec![KeyEntry {
             alias: "kafka".to_owned(),
             key: Some(key),
             chain,
         }],
-        ..Content::default()
+        ..StoreContent::default()
     })
 }
 
@@ -95,7 +94,7 @@ pub(super) fn read_trust(source: &Source) -> Result<Vec<CertificateDer<'static>>
     let (certificates, path) = match source {
         Source::Store { path, password } => {
             let password = text(password.as_ref());
-            let content = stores::read(&read(names, path)?, password, None);
+            let content = pki::read_store(&read(names, path)?, password, None);
             let content = content.map_err(|error| problem(error, names, Some(path), password))?;
             let own = content.keys.into_iter();
             let own = own.filter_map(|entry| entry.chain.into_iter().next());
@@ -108,7 +107,7 @@ pub(super) fn read_trust(source: &Source) -> Result<Vec<CertificateDer<'static>>
         }
         Source::PemText { certificates, .. } => (certificates.0.clone(), None),
     };
-    stores::pem_certificates(&certificates).map_err(|error| {
+    pki::pem_certificates(&certificates).map_err(|error| {
         let location = match path {
             Some(_) => names.location,
             None => names.certificates,
@@ -218,12 +217,11 @@ fn problem(
 ) -> Problem {
     let at = names.location;
     let path = path
-        .map(|it| quote(&it.to_string_lossy()))
+        .map(|path| quote(&path.to_string_lossy()))
         .unwrap_or_default();
-    match error {
-        StoreError::Damaged => {
-            Problem::error(at, "is damaged or incomplete", "write the store again")
-        }
+
+    match &error {
+        StoreError::Damaged => Problem::error(at, error.to_string(), "write the store again"),
         StoreError::Password => {
             let rule = match password {
                 Some(_) => format!("does not open \"{path}\""),
@@ -231,27 +229,42 @@ fn problem(
             };
             Problem::error(names.password, rule, "set the password of the store")
         }
-        StoreError::KeyPassword(alias) => {
-            let alias = quote(&alias);
+        StoreError::KeyPassword { alias } => {
+            let alias = quote(alias);
             let rule = match path.as_str() {
                 "" => "does not open the key in ssl.keystore.key".to_owned(),
                 path => format!("does not open the key \"{alias}\" in \"{path}\""),
             };
             Problem::error("ssl.key.password", rule, "set the password of the key")
         }
-        StoreError::Format(what) => {
-            let rule = format!("must be a JKS or PKCS12 store, but it is {what}");
-            let fix = match what {
-                "a PEM file" => "set the type of the store to PEM",
-                _ => "convert it with: keytool -importkeystore -deststoretype PKCS12",
-            };
-            Problem::error(at, rule, fix)
+        StoreError::Format(ForeignFormat::Pem) => {
+            Problem::error(at, error.to_string(), "set the type of the store to PEM")
         }
-        StoreError::Unsupported(rule) => {
+        StoreError::Format(_) => {
+            let fix = "convert it with: keytool -importkeystore -deststoretype PKCS12";
+            Problem::error(at, error.to_string(), fix)
+        }
+        StoreError::UnsupportedAlgorithm | StoreError::PublicKeyEncryption => {
             let fix = "convert a store with keytool -importkeystore -deststoretype PKCS12, and a \
                        PEM key with openssl pkcs8 -topk8 -v1 PBE-SHA1-3DES";
-            Problem::dead(at, rule, fix)
+            Problem::dead(at, error.to_string(), fix)
         }
-        StoreError::Pem(rule, fix) => Problem::error(at, rule, fix),
+        StoreError::Pem(cause) => Problem::error(at, error.to_string(), pem_fix(cause)),
+    }
+}
+
+const fn pem_fix(error: &PemError) -> &'static str {
+    match error {
+        PemError::UnfinishedBeginLine | PemError::NoEndLine { .. } | PemError::NotBase64 { .. } => {
+            "write the PEM text again"
+        }
+        PemError::NoCertificate => "add the certificate in PEM form",
+        PemError::NoKey => "add the private key in PKCS#8 PEM form",
+        PemError::SeveralKeys => "keep one of them",
+        PemError::NeedlessPassword => "remove ssl.key.password, or encrypt the key",
+        PemError::MissingPassword => "set ssl.key.password",
+        PemError::NotPkcs8 { .. } => {
+            "convert the key with: openssl pkcs8 -topk8 -nocrypt -in OLD -out NEW"
+        }
     }
 }

@@ -9,8 +9,8 @@ use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, UnixTime};
 
 use super::words::{Cause, Rejection, Role};
-use super::x509::{Certificate, KeyType, Name};
 use super::{outdated, path, signature};
+use crate::pki::{Certificate, KeyType, Name};
 
 /// The maximum number of certificates that a peer may send, as in Java.
 const CHAIN_MAX: usize = 10;
@@ -111,7 +111,8 @@ impl Trust {
         if others.len() >= CHAIN_MAX {
             return Err(format!("has a chain of more than {CHAIN_MAX} certificates").into());
         }
-        let certificate = Certificate::parse(own).map_err(Rejection::stricter)?;
+        let certificate =
+            Certificate::parse(own).map_err(|error| Rejection::stricter(error.to_string()))?;
         if let Some(key) = signature::unusable(&certificate.key, true) {
             return Err(Rejection::unsupported(&format!("has {key}")));
         }
@@ -142,7 +143,7 @@ impl Trust {
 /// Reads a further certificate of a peer. It must be understood even if no path needs it.
 fn read_other(der: &[u8]) -> Result<Certificate<'_>, Rejection> {
     let rejected = |why| Rejection::stricter(format!("has a chain with a certificate that {why}"));
-    let certificate = Certificate::parse(der).map_err(rejected)?;
+    let certificate = Certificate::parse(der).map_err(|error| rejected(error.to_string()))?;
     let key = &certificate.key;
     match (&key.kind, signature::unusable(key, false)) {
         (KeyType::Unknown(_), Some(key)) => Err(rejected(format!("has {key}"))),

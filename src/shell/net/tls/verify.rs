@@ -14,7 +14,7 @@ use webpki::RawPublicKeyEntity;
 use super::host;
 use super::trust::Trust;
 use super::words::{self, Role};
-use super::x509::Certificate;
+use crate::pki::Certificate;
 
 /// Checks the certificates of clients.
 pub(super) struct Clients {
@@ -56,7 +56,8 @@ impl Trust {
         is_tls13: bool,
     ) -> Result<HandshakeSignatureValid, Error> {
         let algorithms = &self.algorithms;
-        let parsed = Certificate::parse(certificate).map_err(words::refusal)?;
+        let parsed =
+            Certificate::parse(certificate).map_err(|error| words::refusal(error.to_string()))?;
         let key = SubjectPublicKeyInfoDer::from(parsed.key.raw);
         if is_tls13 {
             return verify_tls13_signature_with_raw_key(message, &key, signed, algorithms);
@@ -135,7 +136,8 @@ impl ServerCertVerifier for Servers {
         self.trust
             .verify(own, others, now, Role::Server, host.as_deref())?;
         if let Some(host) = host {
-            let certificate = Certificate::parse(own).map_err(words::refusal)?;
+            let certificate =
+                Certificate::parse(own).map_err(|error| words::refusal(error.to_string()))?;
             host::check(&certificate, &host).map_err(|why| {
                 words::refusal(format!("the server's certificate ({}) {why}", subject(own)))
             })?;

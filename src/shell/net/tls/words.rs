@@ -6,7 +6,7 @@ use kraftd_core::types::quote;
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error, OtherError, PeerIncompatible};
 
-use super::x509::Certificate;
+use crate::pki::{self, Certificate};
 
 /// Why a certificate is rejected.
 #[derive(Debug)]
@@ -30,6 +30,12 @@ pub(super) enum Cause {
 impl From<String> for Rejection {
     fn from(why: String) -> Self {
         Self::of(Cause::Other, why)
+    }
+}
+
+impl From<pki::CertificateError> for Rejection {
+    fn from(error: pki::CertificateError) -> Self {
+        Self::of(Cause::Other, error.to_string())
     }
 }
 

@@ -133,7 +133,7 @@ fn warnings(image: &Image, settings: &Settings, values: &Values) -> BTreeSet<Str
         )
     });
     let invalid = dynamic(image, settings.node_id, OVERRIDES).filter_map(|text| {
-        let reason = config::per_ip_overrides(text).err()?;
+        let reason = config::per_ip_overrides(text).err()?.to_string();
         let text = quote(text);
         Some(format!(
             "{OVERRIDES}={text} has no effect: it {}",

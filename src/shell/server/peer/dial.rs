@@ -95,7 +95,7 @@ pub(super) async fn open(
     let mut stream = match &outgoing.tls {
         Some(tls) => {
             let failed = |error| of_handshake(&error, error.to_string());
-            let connected = async { tls.handshake(stream, host).await.map_err(failed) };
+            let connected = async { tls.connect(stream, host).await.map_err(failed) };
             let result = steps.run_first(connected).await;
             result.map_err(|error| error.at(CallStep::Tls))?
         }

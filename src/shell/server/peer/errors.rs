@@ -57,6 +57,8 @@ impl std::fmt::Display for PeerError {
     }
 }
 
+impl std::error::Error for PeerError {}
+
 impl From<io::Error> for PeerError {
     fn from(error: io::Error) -> Self {
         Self {

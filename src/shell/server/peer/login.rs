@@ -37,7 +37,9 @@ pub(super) async fn log_in(
     steps: Steps<'_>,
 ) -> Result<Option<Duration>, PeerError> {
     let mechanism = login.mechanism();
-    let mut exchange = login.start(host, wall_clock()).map_err(silent)?;
+    let exchange = login.start(host, wall_clock());
+    let mut exchange = exchange.map_err(|error| silent(error.to_string()))?;
+
     let mut calls = Calls {
         stream,
         correlation: 0,
@@ -58,6 +60,7 @@ pub(super) async fn log_in(
             )));
         }
     }
+
     let mut challenge = Bytes::new();
     let mut lifetime = 0;
     for _ in 0..ROUNDS_MAX {
@@ -70,7 +73,7 @@ pub(super) async fn log_in(
         let stepped = async { stepped.await.map_err(|error| silent(error.to_string())) };
         let (back, token) = steps.run("token for the login", stepped).await?;
         exchange = back;
-        let Some(token) = token.map_err(rejected)? else {
+        let Some(token) = token.map_err(|error| rejected(error.to_string()))? else {
             return Ok(renewal(lifetime));
         };
         let body = authenticate_body(&token);

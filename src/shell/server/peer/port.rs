@@ -102,7 +102,7 @@ fn with_remedy(error: PeerError, own: &Outgoing) -> String {
         (_, None) => "ssl.*",
         _ => "sasl.jaas.config and ssl.*",
     };
-    format!("{error}; check {keys} in --command-config")
+    format!("{error}; check {keys} in {}", own.names.place)
 }
 
 /// Why a request to the broker at `to` has failed with `error`, and what to do.
@@ -132,8 +132,8 @@ pub async fn explain_broker(settings: &PeerSettings, to: &HostPort, error: PeerE
     mismatch.unwrap_or_else(|| with_remedy(error, own))
 }
 
-fn change(what: &str, setting: &str) -> String {
-    format!("this port {what}: set {setting} in --command-config")
+fn change(own: &Outgoing, what: &str, setting: &str) -> String {
+    format!("this port {what}: set {setting} in {}", own.names.place)
 }
 
 /// A broker passes DescribeQuorum on to the leader, which names the voters.
@@ -183,31 +183,35 @@ impl Port {
             Service::Broker => Some(format!("{BROKER}: {PASS_CONTROLLER}")),
             Service::Http => Some(format!("this port speaks HTTP: {PASS_CONTROLLER}")),
             Service::Unknown if own.tls.is_some() => None,
-            Service::Unknown => Some(change("speaks TLS", "security.protocol=SSL or SASL_SSL")),
+            Service::Unknown => Some(change(
+                own,
+                "speaks TLS",
+                &own.names.protocol("SSL or SASL_SSL"),
+            )),
         }
     }
 
     /// The same for the right kind of listener, which has these SASL mechanisms.
     fn login_mismatch(&self, own: &Outgoing, offered: &[String]) -> Option<String> {
         use SecurityProtocol::{Plaintext, SaslPlaintext, SaslSsl, Ssl};
-        let set = |what: &str, setting: &str| Some(change(what, setting));
+        let set = |what: &str, setting: &str| Some(change(own, what, setting));
         let protocol = match (self.has_tls, offered.is_empty()) {
             (false, true) => Plaintext,
             (true, true) => Ssl,
             (false, false) => SaslPlaintext,
             (true, false) => SaslSsl,
         };
-        let protocol = format!("security.protocol={}", protocol.name());
+        let protocol = own.names.protocol(protocol.name());
         let names = quote(&offered.join(" or "));
         match &own.login {
             _ if own.tls.is_some() && !self.has_tls => set("does not speak TLS", &protocol),
             None if offered.is_empty() => None,
             None => set(&format!("needs a SASL login with {names}"), &protocol),
             Some(_) if offered.is_empty() => set("has no SASL login", &protocol),
-            Some(login) if offered.iter().any(|it| it == login.mechanism()) => None,
+            Some(login) if offered.iter().any(|name| name == login.mechanism()) => None,
             Some(login) => set(
                 &format!("does not offer {}", login.mechanism()),
-                &format!("sasl.mechanism={names}"),
+                &own.names.mechanism(&names),
             ),
         }
     }

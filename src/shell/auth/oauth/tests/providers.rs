@@ -39,16 +39,19 @@ fn login(keys: &str, token: &str) -> Result<String, String> {
     ];
     let settings = settings.map(|(key, text)| (key.to_owned(), text.to_owned()));
     let (validator, _) = Validator::new(&oauth(&settings.into()), &entry(&Texts::new())).unwrap();
-    let keys = Arc::new(KeySet::parse(keys.as_bytes())?);
+    let keys = Arc::new(KeySet::parse(keys.as_bytes()).map_err(|error| error.to_string())?);
     validator.key_source().unwrap().keys.store(keys);
     let (mut exchange, now) = (validator.start(), Timestamp(1_800_000_000_000));
     let step = exchange.step(&message::first(token, &Texts::new()), now);
-    match step.map_err(|error| error.reason)? {
+    match step.map_err(|error| error.to_string())? {
         ServerStep::Done(_, login) => {
             let end = login.expires_at.unwrap().0;
             Ok(format!("{} until {end}", login.principal.name))
         }
-        _ => Err(exchange.step(message::ACKNOWLEDGE, now).unwrap_err().reason),
+        _ => Err(exchange
+            .step(message::ACKNOWLEDGE, now)
+            .unwrap_err()
+            .to_string()),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use anyhow::Context as _;
 use kraftd_core::keys;
 use kraftd_core::types::Timestamp;
 use serde_json::{Value, json};
@@ -22,14 +23,14 @@ fn rows(kind: &str) -> Vec<Vec<String>> {
 }
 
 /// The recorded files are in `/recorded`.
-fn read(path: &Path) -> Result<Vec<u8>, String> {
+fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
     let Ok(name) = path.strip_prefix("/recorded") else {
-        return std::fs::read(path).map_err(|it| it.to_string());
+        return Ok(std::fs::read(path)?);
     };
     let row = rows("file")
         .into_iter()
         .find(|it| name == Path::new(&it[0]));
-    let text: String = serde_json::from_str(&row.ok_or("is missing")?[1]).unwrap();
+    let text: String = serde_json::from_str(&row.context("is missing")?[1]).unwrap();
     Ok(text.into_bytes())
 }
 
@@ -50,7 +51,8 @@ fn content(config: &str, options: &str, jvm: &str) -> Result<(String, String), S
     let Origin::Provider(request) = &source.origin else {
         panic!("{:?}", source.origin);
     };
-    let (authorization, form) = request.content(Timestamp(1_800_000_000_000), read)?;
+    let content = request.content(Timestamp(1_800_000_000_000), read);
+    let (authorization, form) = content.map_err(|error| error.to_string())?;
     Ok((authorization.unwrap_or_default(), form))
 }
 

@@ -186,7 +186,10 @@ fn token_login_has_owner_and_expiry_of_token() {
             ("no", "", "unknown or expired delegation token 'no'"),
         ] {
             let error = log_in(&mut server(mechanism, ANN), client(id, hmac)).unwrap_err();
-            assert_eq!((error.message, error.reason), (None, reason.to_owned()));
+            assert_eq!(
+                (error.message, error.reason.to_string()),
+                (None, reason.to_owned())
+            );
         }
     }
 }
@@ -202,7 +205,10 @@ fn login_rejected_when_user_or_password_is_wrong() {
         ("tokenId", "aG1hYw==", "unknown user 'tokenId'"),
     ] {
         let error = log_in(&mut server(mechanism, ANN), client(user, password)).unwrap_err();
-        assert_eq!((error.message, error.reason), (None, reason.to_owned()));
+        assert_eq!(
+            (error.message, error.reason.to_string()),
+            (None, reason.to_owned())
+        );
     }
     let weak = Store {
         iterations: 4095,
@@ -210,7 +216,7 @@ fn login_rejected_when_user_or_password_is_wrong() {
     };
     let error = log_in(&mut server(mechanism, weak), client("ann", "secret")).unwrap_err();
     let reason = "the credential of user 'ann' has 4095 iterations, fewer than 4096";
-    assert_eq!((error.message, error.reason.as_str()), (None, reason));
+    assert_eq!((error.message, &*error.reason.to_string()), (None, reason));
 }
 
 #[test]
@@ -318,7 +324,7 @@ fn invalid_last_client_message_rejected_like_java() {
         let token = text.replace("%N", "xy").replace("%P", &valid);
         let error = server.finish(started, token.as_bytes()).unwrap_err();
         assert_eq!(
-            (error.message, error.reason.as_str()),
+            (error.message, &*error.reason.to_string()),
             (None, reason),
             "{text}"
         );
@@ -398,7 +404,9 @@ fn invalid_server_messages_rejected_like_java() {
         let mut client = started();
         client.step(b"r=N1,s=eA==,i=4096").unwrap();
         assert_eq!(
-            client.step(text.as_bytes()),
+            client
+                .step(text.as_bytes())
+                .map_err(|error| error.to_string()),
             Err(error.to_owned()),
             "{text}"
         );

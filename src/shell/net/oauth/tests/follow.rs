@@ -265,12 +265,22 @@ async fn redirect_on_same_server_keeps_credentials() {
 async fn endless_oversized_or_late_response_rejected() {
     let server = Mock::start(|_| answer(302, "Location: /a\r\n", "")).await;
     let url = HttpUrl::parse(&server.url("/a")).unwrap();
-    let error = client(TIMEOUT).send(&url, call()).await.err().unwrap();
+    let error = client(TIMEOUT)
+        .send(&url, call())
+        .await
+        .err()
+        .unwrap()
+        .to_string();
     assert!(error.ends_with("more than 20 redirects"), "{error}");
     let server =
         Mock::start(|_| answer(200, "", &"x".repeat(crate::net::oauth::BYTES_MAX + 1))).await;
     let url = HttpUrl::parse(&server.url("/a")).unwrap();
-    let error = client(TIMEOUT).send(&url, call()).await.err().unwrap();
+    let error = client(TIMEOUT)
+        .send(&url, call())
+        .await
+        .err()
+        .unwrap()
+        .to_string();
     assert!(error.ends_with("has more than 524288 bytes"), "{error}");
     let server = Mock::start(|_| String::new()).await;
     let url = HttpUrl::parse(&server.url("/a?secret")).unwrap();
@@ -279,9 +289,10 @@ async fn endless_oversized_or_late_response_rejected() {
         .await
         .err()
         .unwrap();
+    assert!(!format!("{error:?}").contains("secret"), "{error:?}");
     let port = server.port;
     let expected = format!("http://127.0.0.1:{port}/a: no complete response within 10 ms");
-    assert_eq!(error, expected);
+    assert_eq!(error.to_string(), expected);
 }
 
 #[tokio::test]

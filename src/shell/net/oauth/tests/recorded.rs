@@ -100,7 +100,9 @@ async fn tokens_requested_and_validated_like_kafka() {
         let result = tokio::select! {
             token = tokens::fetch(request) => {
                 assert_eq!(requests, "1", "{line}");
-                token.and_then(|token| source.accept(&token, Timestamp(0), 0.0))
+                token
+                    .and_then(|token| Ok(source.accept(&token, Timestamp(0), 0.0)?))
+                    .map_err(|error| format!("{error:#}"))
             }
             _ = provider.received(2) => {
                 assert_eq!(requests, "2", "{line}");

@@ -59,6 +59,7 @@ async fn fetch(url: &str, jvm: &str) -> [Option<String>; 2] {
     };
     let token = tokens::fetch(request).await;
     [token.err(), keys::fetch(url, source).await.err()]
+        .map(|error| error.map(|error| format!("{error:#}")))
 }
 
 /// Closes its connections without TLS's close_notify.

@@ -6,11 +6,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rustls::SignatureScheme;
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
+use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{PrivatePkcs8KeyDer, alg_id};
 use rustls::sign::SigningKey;
 
-use crate::auth::pkcs::der::{BITS, OCTETS, OID, SEQUENCE, SET, wrap};
-use crate::net::tls::pem;
+use crate::pki::{BITS, OCTETS, OID, SEQUENCE, SET, wrap};
 
 pub(super) type Der = Vec<u8>;
 
@@ -77,8 +77,8 @@ pub(super) struct Key {
 pub(super) static KEYS: LazyLock<Vec<Key>> = LazyLock::new(|| {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fixtures/jdks/keys.pem");
     let text = std::fs::read_to_string(path).unwrap();
-    let key = |section: pem::Section<'_>| {
-        let signing = any_supported_type(&PrivatePkcs8KeyDer::from(&*section.bytes).into());
+    let key = |der: PrivatePkcs8KeyDer<'static>| {
+        let signing = any_supported_type(&der.clone_key().into());
         let signing = signing.unwrap();
         let schemes = [
             (SignatureScheme::RSA_PKCS1_SHA256, alg_id::RSA_PKCS1_SHA256),
@@ -91,13 +91,14 @@ pub(super) static KEYS: LazyLock<Vec<Key>> = LazyLock::new(|| {
             .iter()
             .filter(|it| signing.choose_scheme(&[it.0]).is_some());
         Key {
-            private: section.bytes,
+            private: der.secret_pkcs8_der().to_vec(),
             public: signing.public_key().unwrap().to_vec(),
             schemes: schemes.map(|it| (it.0, seq(&[&it.1]))).collect(),
             signing: Arc::clone(&signing),
         }
     };
-    pem::sections(&text).unwrap().into_iter().map(key).collect()
+    let keys = PrivatePkcs8KeyDer::pem_slice_iter(text.as_bytes());
+    keys.map(|der| key(der.unwrap())).collect()
 });
 
 /// The fields of a certificate, each with its tag and length.

@@ -1,9 +1,8 @@
 //! Comparison with Java's results in `fixtures/tls/*.tsv` (Kafka 4.4.0 on JDK 17).
 
 use super::*;
-use crate::auth::pkcs::der::Value;
 use crate::net::tls::rules::Rules;
-use crate::net::tls::x509::{Name, Naming};
+use crate::pki::{Name, Naming};
 
 /// The lines of a table. The last column is Java's result.
 fn table<const COLUMNS: usize>(name: &str) -> Vec<[String; COLUMNS]> {
@@ -60,7 +59,7 @@ fn subjects_written_like_java() {
         let bytes = (0..der.len()).step_by(2);
         let bytes = bytes.map(|at| u8::from_str_radix(&der[at..at + 2], 16).unwrap());
         let bytes: Vec<_> = bytes.collect();
-        let name = Name::read(Value::parse(&bytes).unwrap()).expect(&der);
+        let name = Name::parse(&bytes).expect(&der);
         let expected: String = serde_json::from_str(&expected).unwrap();
         assert_eq!(name.text(Naming::Jdk17), expected, "{der}");
     }

@@ -81,5 +81,10 @@ async fn sockets() -> (TcpStream, TcpStream) {
 
 async fn shake(server: &Tls, client: &Tls, host: &str) -> Outcome {
     let (accepted, connected) = sockets().await;
-    tokio::join!(server.accept(accepted), client.connect(connected, host))
+    let (accepted, connected) =
+        tokio::join!(server.accept(accepted), client.connect(connected, host));
+    (
+        accepted.map_err(|error| error.to_string()),
+        connected.map_err(|error| error.to_string()),
+    )
 }

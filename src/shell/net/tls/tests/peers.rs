@@ -210,7 +210,7 @@ async fn only_an_expired_certificate_marks_the_error_as_expired() {
     ] {
         let server = load(&pem(keys, "ca.pem", &[]));
         let (accepted, connected) = sockets().await;
-        let handshake = client.handshake(connected, "localhost");
+        let handshake = client.connect(connected, "localhost");
         let (_, result) = tokio::join!(server.accept(accepted), handshake);
         let error = crate::server::peer::PeerError::from(result.map(drop).unwrap_err());
         assert_eq!(error.is_expired, is_expired, "{keys}: {error}");

@@ -49,7 +49,9 @@ impl Node {
     }
 
     fn reload(&self) -> Result<bool, String> {
-        self.tls.reload(&self.scope)
+        self.tls
+            .reload(&self.scope)
+            .map_err(|error| error.to_string())
     }
 
     /// The error for an unusable state, which is reported once.
@@ -207,7 +209,9 @@ fn only_settings_of_the_stores_reloaded() {
         with("listener.name.ctl.ssl.keystore.location", &path),
         Ok(false)
     );
-    let error = with("listener.name.ctl.ssl.keystore.type", "JKS").unwrap_err();
+    let error = with("listener.name.ctl.ssl.keystore.type", "JKS")
+        .unwrap_err()
+        .to_string();
     assert!(error.contains("ssl.keystore.password"), "{error}");
     // Without the change, the settings of the file apply again.
     assert_eq!(node.reload(), Ok(true));
@@ -228,7 +232,8 @@ fn added_stores_need_a_restart() {
     ];
     let error = tls
         .reload(&scope(&[&texts[..], &trust].concat()))
-        .unwrap_err();
+        .unwrap_err()
+        .to_string();
     assert!(
         error.contains("must not be added while kraftd runs"),
         "{error}"
@@ -269,7 +274,7 @@ fn wrong_password_reported_with_key_and_file() {
         ])
     };
     let tls = load(&store("secret"));
-    let error = tls.reload(&store("other1")).unwrap_err();
+    let error = tls.reload(&store("other1")).unwrap_err().to_string();
     assert!(
         error.starts_with("listener.name.ctl.ssl.keystore.password="),
         "{error}"

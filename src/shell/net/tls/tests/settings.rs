@@ -261,7 +261,7 @@ async fn client_without_trust_store_rejects_unknown_cas() {
 #[test]
 fn client_errors_name_the_key() {
     let missing = options(&[("ssl.truststore.location", "missing.jks")]);
-    let error = Tls::client(&missing).unwrap_err();
+    let error = Tls::client(&missing).unwrap_err().to_string();
     assert!(
         error.starts_with("ssl.truststore.location=missing.jks: cannot be read"),
         "{error}"
@@ -274,7 +274,7 @@ async fn plaintext_client_closed_without_an_alert() {
     let (accepted, mut connected) = sockets().await;
     connected.write_all(&[0]).await.unwrap();
     let error = server.accept(accepted).await.unwrap_err();
-    assert!(error.contains("does not use TLS"), "{error}");
+    assert!(matches!(error, crate::net::AcceptError::NotTls), "{error}");
     let mut received = Vec::new();
     let _ = connected.read_to_end(&mut received).await;
     assert!(received.is_empty());

@@ -5,9 +5,7 @@ use std::sync::Arc;
 
 use super::draft::*;
 use super::*;
-use crate::auth::pkcs::der::{SET, Value, wrap};
-use crate::net::tls::stores;
-use crate::net::tls::x509::Certificate;
+use crate::pki::{self, Certificate, SET, Value, wrap};
 
 const NAMING: &str = "kraftd.ssl.subject.names";
 
@@ -61,7 +59,8 @@ async fn principal(server: &Scope, certificate: Der) -> Result<String, String> {
     let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
     let connecting = connector.connect(HOST.try_into().unwrap(), connected);
     let (accepted, _) = tokio::join!(server.accept(accepted), connecting);
-    accepted.map(|it| it.1.name)
+    let (_, principal) = accepted.map_err(|error| error.to_string())?;
+    Ok(principal.name)
 }
 
 #[tokio::test]
@@ -326,9 +325,9 @@ fn certificates_of_openssl_and_keytool_are_read() {
         let bytes = std::fs::read(&path).unwrap();
         let all = match path.extension().and_then(|it| it.to_str()) {
             _ if path.ends_with("v1-torn.pem") => continue,
-            Some("pem") => stores::pem_certificates(&String::from_utf8(bytes).unwrap()).unwrap(),
+            Some("pem") => pki::pem_certificates(&String::from_utf8(bytes).unwrap()).unwrap(),
             Some("jks") => {
-                let keys = stores::read(&bytes, None, None).unwrap().keys;
+                let keys = pki::read_store(&bytes, None, None).unwrap().keys;
                 keys.into_iter().flat_map(|it| it.chain).collect()
             }
             _ => continue,

@@ -3,8 +3,8 @@
 use kraftd_core::types::SplitMix;
 
 use super::mutate::{mutate, pick};
-use crate::auth::pkcs::der::{SET, wrap};
 use crate::net::tls::tests::draft::*;
+use crate::pki::{SET, wrap};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {

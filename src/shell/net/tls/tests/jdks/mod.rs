@@ -25,7 +25,7 @@ use crate::net::tls::principals::Principals;
 use crate::net::tls::rules::Rules;
 use crate::net::tls::trust::Trust;
 use crate::net::tls::verify::{Clients, Servers};
-use crate::net::tls::x509::{Certificate, Naming};
+use crate::pki::{Certificate, Naming};
 use generate::{Case, Kind, generate};
 
 const ADDRESS: &str = "10.1.2.3";
@@ -156,6 +156,7 @@ fn judge(case: &Case, now: UnixTime) -> [Result<(), String>; 3] {
     };
     let client = clients.verify_client_cert(own, others, now).map(drop);
     let unreadable = trusted.iter().find_map(|it| Certificate::parse(it).err());
+    let unreadable = unreadable.map(|error| error.to_string());
     let why = |error: rustls::Error| unreadable.clone().unwrap_or_else(|| error.to_string());
     [client, server(HOST), server(ADDRESS)].map(|it| it.map_err(why))
 }

@@ -3,7 +3,7 @@
 use rustls::pki_types::{AlgorithmIdentifier, alg_id};
 
 use super::whole_bytes;
-use crate::auth::pkcs::der::{INTEGER, SEQUENCE, Value};
+use crate::pki::der::{INTEGER, SEQUENCE, Value};
 
 const RSA: &str = "1.2.840.113549.1.1.1";
 const PSS: &str = "1.2.840.113549.1.1.10";
@@ -45,7 +45,12 @@ pub(crate) enum KeyType {
 }
 
 impl<'a> PublicKey<'a> {
-    pub(crate) fn read(value: Value<'a>) -> Option<Self> {
+    /// Reads a SubjectPublicKeyInfo that fills `der`.
+    pub(crate) fn parse(der: &'a [u8]) -> Option<Self> {
+        Self::read(Value::parse(der)?)
+    }
+
+    pub(super) fn read(value: Value<'a>) -> Option<Self> {
         let [algorithm, bytes] = value.fields(SEQUENCE)?;
         let ((id, parameters), bytes) = (algorithm.algorithm()?, whole_bytes(bytes)?);
         let kind = if id == RSA || id == PSS {
@@ -102,6 +107,14 @@ impl Algorithm {
             None => None,
         };
         Some(Self { id, pss })
+    }
+
+    /// Whether rustls's `known` is this algorithm. CAs differ in writing NULL parameters.
+    pub(crate) fn is_same_as(&self, known: &AlgorithmIdentifier) -> bool {
+        match Value::split(known) {
+            Some((id, [] | [5, 0])) => id.oid().as_ref() == Some(&self.id),
+            _ => false,
+        }
     }
 }
 

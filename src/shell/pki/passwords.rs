@@ -12,6 +12,7 @@ use pkcs8::pkcs5::pbes2;
 use sha1::Sha1;
 
 use super::der::{self, OCTETS, SEQUENCE, Value};
+use super::error::DecryptError;
 
 /// More rounds would block a start for too long, and a fuzzer would do little else.
 const ITERATIONS_MAX: u32 = if cfg!(fuzzing) { 16 } else { 1_000_000 };
@@ -27,58 +28,52 @@ const MAC: u8 = 3;
 /// Takes a key, an IV and the encrypted bytes.
 type Cipher = fn(&[u8], &[u8], &[u8]) -> Option<Vec<u8>>;
 
-/// Why protected bytes are unusable.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Locked {
-    Damaged,
-    /// The password is wrong. Damage can look the same.
-    Password,
-    Unsupported,
-}
-
-/// The end of a sentence about [`Locked::Unsupported`].
-pub(crate) const UNSUPPORTED: &str = "is protected with an algorithm that kraftd lacks (it has \
-                                      AES, 3DES and RC2, with at most a million iterations)";
-
 /// Decrypts a PKCS#8 key.
-pub(crate) fn decrypt_key(encrypted: &[u8], password: &str) -> Result<Vec<u8>, Locked> {
+pub(crate) fn decrypt_key(encrypted: &[u8], password: &str) -> Result<Vec<u8>, DecryptError> {
     let fields = Value::parse(encrypted).and_then(|it| it.fields(SEQUENCE));
-    let [algorithm, bytes] = fields.ok_or(Locked::Damaged)?;
+    let [algorithm, bytes] = fields.ok_or(DecryptError::Damaged)?;
     let key = decrypt(
         algorithm,
-        bytes.of(OCTETS).ok_or(Locked::Damaged)?,
+        bytes.of(OCTETS).ok_or(DecryptError::Damaged)?,
         password,
     )?;
-    PrivateKeyInfoRef::try_from(&key[..]).map_err(|_| Locked::Password)?;
+    PrivateKeyInfoRef::try_from(&key[..]).map_err(|_| DecryptError::Password)?;
     Ok(key)
 }
 
 /// Decrypts an ASN.1 value, and returns it in DER.
-pub(crate) fn decrypt(
+pub(super) fn decrypt(
     algorithm: Value<'_>,
     bytes: &[u8],
     password: &str,
-) -> Result<Vec<u8>, Locked> {
+) -> Result<Vec<u8>, DecryptError> {
     let Some((id, Some(parameters))) = algorithm.algorithm() else {
-        return Err(Locked::Damaged);
+        return Err(DecryptError::Damaged);
     };
     let (cipher, key_bytes): (Cipher, _) = match id.as_str() {
         "1.2.840.113549.1.5.13" => return decrypt_pbes2(parameters, bytes, password),
         "1.2.840.113549.1.12.1.3" => (decrypt_cbc::<des::TdesEde3>, 24),
         "1.2.840.113549.1.12.1.5" => (decrypt_cbc::<rc2::Rc2>, 16),
         "1.2.840.113549.1.12.1.6" => (decrypt_cbc::<rc2::Rc2>, 5),
-        _ => return Err(Locked::Unsupported),
+        _ => return Err(DecryptError::Unsupported),
     };
-    let [salt, rounds] = parameters.fields(SEQUENCE).ok_or(Locked::Damaged)?;
-    let (salt, rounds) = (salt.of(OCTETS).ok_or(Locked::Damaged)?, iterations(rounds)?);
+    let [salt, rounds] = parameters.fields(SEQUENCE).ok_or(DecryptError::Damaged)?;
+    let (salt, rounds) = (
+        salt.of(OCTETS).ok_or(DecryptError::Damaged)?,
+        iterations(rounds)?,
+    );
     let plain = encodings(password).find_map(|password| {
         let derive = |purpose, length| derive::<Sha1>(&password, salt, rounds, purpose, length);
         der::from_ber(&cipher(&derive(KEY, key_bytes), &derive(IV, 8), bytes)?)
     });
-    plain.ok_or(Locked::Password)
+    plain.ok_or(DecryptError::Password)
 }
 
-fn decrypt_pbes2(parameters: Value<'_>, bytes: &[u8], password: &str) -> Result<Vec<u8>, Locked> {
+fn decrypt_pbes2(
+    parameters: Value<'_>,
+    bytes: &[u8],
+    password: &str,
+) -> Result<Vec<u8>, DecryptError> {
     let is_cheap = |it: &pbes2::Parameters| match &it.kdf {
         pbes2::Kdf::Pbkdf2(it) => it.iteration_count <= ITERATIONS_MAX,
         pbes2::Kdf::Scrypt(it) => {
@@ -93,11 +88,13 @@ fn decrypt_pbes2(parameters: Value<'_>, bytes: &[u8], password: &str) -> Result<
         _ => false,
     };
     let parameters = pbes2::Parameters::from_der(parameters.raw).ok();
-    let parameters = parameters.filter(is_cheap).ok_or(Locked::Unsupported)?;
+    let parameters = parameters
+        .filter(is_cheap)
+        .ok_or(DecryptError::Unsupported)?;
     let plain = parameters.decrypt(password, bytes).ok();
     plain
         .and_then(|it| der::from_ber(&it))
-        .ok_or(Locked::Password)
+        .ok_or(DecryptError::Password)
 }
 
 fn decrypt_cbc<C: BlockCipherDecrypt + KeyInit>(
@@ -110,7 +107,7 @@ fn decrypt_cbc<C: BlockCipherDecrypt + KeyInit>(
 }
 
 /// Checks `bytes` against `SEQUENCE { SEQUENCE { hash, MAC }, salt, iterations or nothing }`.
-pub(crate) fn check_mac(mac: Value<'_>, bytes: &[u8], password: &str) -> Result<(), Locked> {
+pub(super) fn check_mac(mac: Value<'_>, bytes: &[u8], password: &str) -> Result<(), DecryptError> {
     let read = || {
         let [digest, salt, rounds] = mac.optional([SEQUENCE, OCTETS, der::INTEGER])?;
         let [hash, expected] = digest?.fields(SEQUENCE)?;
@@ -121,7 +118,7 @@ pub(crate) fn check_mac(mac: Value<'_>, bytes: &[u8], password: &str) -> Result<
             rounds,
         ))
     };
-    let (hash, expected, salt, rounds) = read().ok_or(Locked::Damaged)?;
+    let (hash, expected, salt, rounds) = read().ok_or(DecryptError::Damaged)?;
     let rounds = rounds.map_or(Ok(1), iterations)?;
     let compute = match hash.as_str() {
         "1.3.14.3.2.26" => compute_mac::<Sha1>,
@@ -131,10 +128,10 @@ pub(crate) fn check_mac(mac: Value<'_>, bytes: &[u8], password: &str) -> Result<
         "2.16.840.1.101.3.4.2.4" => compute_mac::<sha2::Sha224>,
         "2.16.840.1.101.3.4.2.5" => compute_mac::<sha2::Sha512_224>,
         "2.16.840.1.101.3.4.2.6" => compute_mac::<sha2::Sha512_256>,
-        _ => return Err(Locked::Unsupported),
+        _ => return Err(DecryptError::Unsupported),
     };
     let fits = encodings(password).any(|it| compute(&it, salt, rounds, bytes) == expected);
-    fits.then_some(()).ok_or(Locked::Password)
+    fits.then_some(()).ok_or(DecryptError::Password)
 }
 
 fn compute_mac<D: Digest + BlockSizeUser>(
@@ -148,11 +145,11 @@ fn compute_mac<D: Digest + BlockSizeUser>(
     mac.chain_update(bytes).finalize().into_bytes().to_vec()
 }
 
-fn iterations(value: Value<'_>) -> Result<u32, Locked> {
+fn iterations(value: Value<'_>) -> Result<u32, DecryptError> {
     match value.number() {
-        None | Some(0) => Err(Locked::Damaged),
+        None | Some(0) => Err(DecryptError::Damaged),
         Some(rounds @ ..=ITERATIONS_MAX) => Ok(rounds),
-        Some(_) => Err(Locked::Unsupported),
+        Some(_) => Err(DecryptError::Unsupported),
     }
 }
 

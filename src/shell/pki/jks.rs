@@ -3,8 +3,9 @@
 use rustls::pki_types::CertificateDer;
 use sha1::{Digest as _, Sha1};
 
-use super::content::{Content, KeyEntry, StoreError, TrustedEntry};
-use crate::auth::pkcs::der::{OCTETS, SEQUENCE, Value};
+use super::content::{KeyEntry, StoreContent, TrustedEntry};
+use super::der::{OCTETS, SEQUENCE, Value};
+use super::error::StoreError;
 
 pub(super) const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
 
@@ -19,7 +20,7 @@ pub(super) fn read(
     bytes: &[u8],
     password: Option<&str>,
     key_password: Option<&str>,
-) -> Result<Content, StoreError> {
+) -> Result<StoreContent, StoreError> {
     let mut reader = Reader(bytes);
     let (mut content, encrypted) = reader.entries().ok_or(StoreError::Damaged)?;
     let covered = &bytes[..bytes.len() - reader.0.len()];
@@ -30,7 +31,9 @@ pub(super) fn read(
     if let Some(password) = password.and(key_password) {
         for (entry, key) in content.keys.iter_mut().zip(encrypted) {
             let key = decrypt(key, password);
-            let key = key.ok_or_else(|| StoreError::KeyPassword(entry.alias.clone()))?;
+            let key = key.ok_or_else(|| StoreError::KeyPassword {
+                alias: entry.alias.clone(),
+            })?;
             entry.key = Some(key.into());
         }
     }
@@ -85,8 +88,8 @@ impl<'a> Reader<'a> {
     }
 
     /// The entries, and the encrypted bytes of each key.
-    fn entries(&mut self) -> Option<(Content, Vec<&'a [u8]>)> {
-        let (mut content, mut keys) = (Content::default(), Vec::new());
+    fn entries(&mut self) -> Option<(StoreContent, Vec<&'a [u8]>)> {
+        let (mut content, mut keys) = (StoreContent::default(), Vec::new());
         self.take(MAGIC.len())?;
         let version = self.number(4).filter(|it| matches!(it, 1 | 2))?;
         for _ in 0..self.number(4)? {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::civil::DateTime;
 use rustls::pki_types::UnixTime;
 
-use crate::auth::pkcs::der::Value;
+use crate::pki::der::Value;
 
 const UTC_TIME: u8 = 0x17;
 const GENERALIZED_TIME: u8 = 0x18;
@@ -56,7 +56,7 @@ pub(super) fn read(value: Value<'_>) -> Option<UnixTime> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::auth::pkcs::der::wrap;
+    use crate::pki::der::wrap;
 
     #[test]
     fn times_are_read_completely() {

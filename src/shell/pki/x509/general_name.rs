@@ -4,7 +4,7 @@ use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 
 use super::name::Name;
-use crate::auth::pkcs::der::{self, Value};
+use crate::pki::der::{self, Value};
 
 #[derive(Clone, Debug)]
 pub(crate) enum GeneralName<'a> {

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::general_name::{GeneralName, is_standard_extension};
-use crate::auth::pkcs::der::{self, BITS, BOOLEAN, INTEGER, OCTETS, OID, SEQUENCE, Value};
+use crate::pki::der::{self, BITS, BOOLEAN, INTEGER, OCTETS, OID, SEQUENCE, Value};
+use crate::pki::error::CertificateError;
 
 const KEY_ID: &str = "2.5.29.14";
 const KEY_USAGE: &str = "2.5.29.15";
@@ -42,17 +43,11 @@ pub(crate) struct Extensions<'a> {
     /// until anyPolicy is forbidden.
     pub(crate) policy_limits: [Option<u32>; 3],
     /// Why the certificate is valid only as a trusted one, whose critical extensions Java ignores.
-    pub(crate) unresolved: Option<String>,
-}
-
-fn must_not_be_critical(id: &str) -> String {
-    format!("has the extension {id}, which must not be critical")
+    pub(crate) unresolved: Option<CertificateError>,
 }
 
 impl<'a> Extensions<'a> {
-    /// # Errors
-    /// What is malformed, as the end of a sentence about the certificate.
-    pub(super) fn read(tagged: Value<'a>) -> Result<Self, String> {
+    pub(super) fn read(tagged: Value<'a>) -> Result<Self, CertificateError> {
         let split = |extension: Value<'a>| {
             let [id, critical, bytes] = extension.optional([OID, BOOLEAN, OCTETS])?;
             let is_critical = critical.map_or(Some(false), Value::boolean)?;
@@ -60,26 +55,32 @@ impl<'a> Extensions<'a> {
         };
         let all = tagged
             .fields(0xa3)
-            .and_then(|[it]| it.each(SEQUENCE, split));
-        let all = all.ok_or("cannot be read: its list of extensions is malformed")?;
-        let (mut extensions, mut seen) = (Self::default(), BTreeSet::new());
+            .and_then(|[list]| list.each(SEQUENCE, split));
+        let all = all.ok_or(CertificateError::MalformedField {
+            field: "list of extensions",
+        })?;
+
+        let mut extensions = Self::default();
+        let mut seen = BTreeSet::new();
         for (id, is_critical, bytes) in &all {
             if !seen.insert(id) {
-                return Err(format!("has the extension {id} twice"));
+                return Err(CertificateError::DuplicateExtension { id: id.clone() });
             }
+
             let is_resolved = match extensions.add(id, *is_critical, Value::parse(bytes)) {
                 Some(true) => ![KEY_ID, AUTHORITY_ID, NETSCAPE_TYPE].contains(&id.as_str()),
                 Some(false) if *is_critical && is_standard_extension(id) => {
-                    return Err(must_not_be_critical(id));
+                    return Err(CertificateError::CriticalExtension { id: id.clone() });
                 }
                 Some(false) => false,
                 // Java skips each malformed extension that is not critical. That could lift a
                 // restriction, except for policies: they only permit.
                 None if id == POLICIES && !is_critical => false,
-                None => return Err(format!("has the malformed extension {id}")),
+                None => return Err(CertificateError::MalformedExtension { id: id.clone() }),
             };
             if *is_critical && !is_resolved {
-                extensions.unresolved = Some(must_not_be_critical(id));
+                extensions.unresolved =
+                    Some(CertificateError::CriticalExtension { id: id.clone() });
             }
         }
         Ok(extensions)

@@ -13,12 +13,14 @@ mod time;
 
 use rustls::pki_types::UnixTime;
 
-use crate::auth::pkcs::der::{self, BITS, INTEGER, SEQUENCE, Value};
+use crate::pki::der::{self, BITS, INTEGER, SEQUENCE, Value};
+use crate::pki::error::CertificateError;
 
 pub(crate) use extensions::Extensions;
 pub(crate) use general_name::{GeneralName, is_host_name};
 pub(crate) use key::{Algorithm, KeyType, Pss, PublicKey};
-pub(crate) use name::{Name, Naming, fold, utf16};
+pub(super) use name::utf16;
+pub(crate) use name::{Name, Naming, fold};
 
 /// A certificate that was read completely.
 #[derive(Debug)]
@@ -40,57 +42,65 @@ pub(crate) struct Certificate<'a> {
     pub(crate) extensions: Extensions<'a>,
 }
 
-fn field<T>(name: &str, value: Option<T>) -> Result<T, String> {
-    value.ok_or_else(|| format!("cannot be read: its {name} is malformed"))
+fn field<T>(field: &'static str, value: Option<T>) -> Result<T, CertificateError> {
+    value.ok_or(CertificateError::MalformedField { field })
 }
 
 impl<'a> Certificate<'a> {
-    /// # Errors
-    /// What is malformed, as the end of a sentence about the certificate.
-    pub(crate) fn parse(raw: &'a [u8]) -> Result<Self, String> {
-        let whole = Value::parse(raw).and_then(|it| it.fields(SEQUENCE));
+    /// Reads a certificate that fills `raw`.
+    pub(crate) fn parse(raw: &'a [u8]) -> Result<Self, CertificateError> {
+        let whole = Value::parse(raw).and_then(|value| value.fields(SEQUENCE));
         let [signed, outer_algorithm, signature] = field("encoding", whole)?;
         let fields = field("encoding", signed.items(SEQUENCE))?;
+
         let (version, fields) = match &fields[..] {
             [first, rest @ ..] if first.tag == 0xa0 => {
-                let number = first.fields(0xa0).and_then(|[it]| it.number());
-                (field("version", number.filter(|it| *it < 3))? + 1, rest)
+                let number = first.fields(0xa0).and_then(|[value]| value.number());
+                (
+                    field("version", number.filter(|number| *number < 3))? + 1,
+                    rest,
+                )
             }
             all => (1, all),
         };
+
         let (&[serial, algorithm, issuer, validity, subject, key], rest) =
             field("encoding", fields.split_first_chunk())?;
         let [issuer_id, subject_id, extensions] =
             field("encoding", der::by_tags(rest, [0x81, 0x82, 0xa3]))?;
         if (version < 2 && !rest.is_empty()) || (version < 3 && extensions.is_some()) {
-            return Err(format!(
-                "has fields that its version {version} does not allow"
-            ));
+            return Err(CertificateError::FieldsOfLaterVersion { version });
         }
         for id in [issuer_id, subject_id].into_iter().flatten() {
             field("unique id", id.flags())?;
         }
+
         if algorithm.algorithm() != outer_algorithm.algorithm() {
-            return Err("names two different signature algorithms".to_owned());
+            return Err(CertificateError::AlgorithmMismatch);
         }
+
         let times = validity.each(SEQUENCE, time::read);
-        let [starts, ends] = field("validity", times.and_then(|it| it.try_into().ok()))?;
+        let [starts, ends] = field("validity", times.and_then(|times| times.try_into().ok()))?;
         let certificate = Self {
             raw,
             signed: signed.raw,
             algorithm: field("signature algorithm", Algorithm::read(algorithm))?,
             signature: field("signature", whole_bytes(signature))?,
             version,
-            serial: field("serial", serial.of(INTEGER).filter(|it| !it.is_empty()))?,
-            issuer: field("issuer", Name::read(issuer).filter(|it| !it.is_empty()))?,
+            serial: field(
+                "serial",
+                serial.of(INTEGER).filter(|bytes| !bytes.is_empty()),
+            )?,
+            issuer: field("issuer", Name::read(issuer).filter(|name| !name.is_empty()))?,
             subject: field("subject", Name::read(subject))?,
             starts,
             ends,
             key: field("public key", PublicKey::read(key))?,
             extensions: extensions.map_or_else(|| Ok(Extensions::default()), Extensions::read)?,
         };
+
         if certificate.subject.is_empty() && !certificate.extensions.has_critical_names {
-            return Err("has neither a subject nor a critical subjectAltName".to_owned());
+            return Err(CertificateError::NoSubject);
         }
         Ok(certificate)
     }

@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Write as _};
 
-use crate::auth::pkcs::der::{SEQUENCE, SET, Value};
+use crate::pki::der::{SEQUENCE, SET, Value};
 
 const COMMON_NAME: &str = "2.5.4.3";
 const MAIL: &str = "1.2.840.113549.1.9.1";
@@ -56,7 +56,12 @@ struct Attribute<'a> {
 }
 
 impl<'a> Name<'a> {
-    pub(crate) fn read(value: Value<'a>) -> Option<Self> {
+    /// Reads a distinguished name that fills `der`.
+    pub(crate) fn parse(der: &'a [u8]) -> Option<Self> {
+        Self::read(Value::parse(der)?)
+    }
+
+    pub(super) fn read(value: Value<'a>) -> Option<Self> {
         let part = |it: Value<'a>| it.each(SET, Attribute::read).filter(|it| !it.is_empty());
         let (parts, mut canonical) = (value.each(SEQUENCE, part)?, Vec::new());
         for part in &parts {

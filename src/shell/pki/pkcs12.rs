@@ -2,10 +2,11 @@
 
 use rustls::pki_types::CertificateDer;
 
-use super::content::{Content, KeyEntry, Pkcs8, StoreError, TrustedEntry};
+use super::content::{KeyEntry, Pkcs8, StoreContent, TrustedEntry};
+use super::der::{self, INTEGER, OCTETS, OID, SEQUENCE, SET, Value};
+use super::error::StoreError;
+use super::passwords;
 use super::x509::{Certificate, utf16};
-use crate::auth::pkcs::der::{self, INTEGER, OCTETS, OID, SEQUENCE, SET, Value};
-use crate::auth::pkcs::passwords;
 
 const DATA: &str = "1.2.840.113549.1.7.1";
 const ENCRYPTED_DATA: &str = "1.2.840.113549.1.7.6";
@@ -40,7 +41,7 @@ pub(super) fn read(
     bytes: &[u8],
     password: Option<&str>,
     key_password: Option<&str>,
-) -> Result<Content, StoreError> {
+) -> Result<StoreContent, StoreError> {
     let store = der::from_ber(bytes).ok_or(StoreError::Damaged)?;
     let split = || {
         let [version, safe, mac] = Value::parse(&store)?.optional([INTEGER, SEQUENCE, SEQUENCE])?;
@@ -67,7 +68,7 @@ pub(super) fn read(
                 bags.add(&part).ok_or(StoreError::Password)?;
             }
             (ENCRYPTED_DATA, None) => bags.is_incomplete = true,
-            _ => return Err(StoreError::Unsupported("is encrypted with a public key")),
+            _ => return Err(StoreError::PublicKeyEncryption),
         }
     }
     if bags.is_incomplete && bags.certificates.is_empty() {
@@ -121,9 +122,9 @@ impl Bags {
         Some(())
     }
 
-    fn content(self, key_password: Option<&str>) -> Result<Content, StoreError> {
+    fn content(self, key_password: Option<&str>) -> Result<StoreContent, StoreError> {
         let alias = |bag: &Bag, at: usize| bag.name.clone().unwrap_or_else(|| (at + 1).to_string());
-        let mut content = Content::default();
+        let mut content = StoreContent::default();
         let readable = self.certificates.iter();
         let readable = Vec::from_iter(readable.filter_map(|it| Certificate::parse(&it.value).ok()));
         for (at, bag) in self.keys.iter().enumerate() {

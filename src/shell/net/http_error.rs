@@ -1,0 +1,68 @@
+//! Why an HTTP request has no complete response.
+
+use std::error::Error as _;
+use std::io;
+use std::time::Duration;
+
+use hyper::StatusCode;
+use thiserror::Error;
+
+use crate::auth::oauth::{HttpUrl, SocksUnsupported};
+
+/// A failed request. It contains no header, no body and no query of a URL, which may be secrets.
+#[derive(Debug, Error)]
+pub enum HttpError {
+    #[error("{url} {SocksUnsupported}")]
+    SocksProxy { url: HttpUrl },
+    #[error("{url}: more than {limit} redirects")]
+    TooManyRedirects { url: HttpUrl, limit: usize },
+    /// `target` is the URL and its proxy.
+    #[error("{target}: {cause}")]
+    Transport {
+        target: String,
+        cause: TransportError,
+    },
+}
+
+/// Why one connection has yielded no response.
+#[derive(Debug, Error)]
+pub enum TransportError {
+    #[error("no connection: {cause}")]
+    Connect { cause: io::Error },
+    #[error("no connection within {} ms", .limit.as_millis())]
+    ConnectTimeout { limit: Duration },
+    #[error("the proxy's response to CONNECT is {status}")]
+    TunnelRefused { status: StatusCode },
+    #[error("no TLS for this URL")]
+    TlsMissing,
+    #[error("{cause}")]
+    Handshake { cause: io::Error },
+    #[error("{cause}")]
+    InvalidRequest { cause: hyper::http::Error },
+    #[error("no complete response within {} ms", .limit.as_millis())]
+    ResponseTimeout { limit: Duration },
+    #[error("no valid response: {}", with_source(.cause))]
+    InvalidResponse { cause: hyper::Error },
+    #[error("the response has more than {bytes_max} bytes")]
+    ResponseTooLarge { bytes_max: usize },
+}
+
+impl From<hyper::Error> for TransportError {
+    fn from(cause: hyper::Error) -> Self {
+        Self::InvalidResponse { cause }
+    }
+}
+
+impl From<hyper::http::Error> for TransportError {
+    fn from(cause: hyper::http::Error) -> Self {
+        Self::InvalidRequest { cause }
+    }
+}
+
+/// hyper's own message names only the step that has failed.
+fn with_source(error: &hyper::Error) -> String {
+    match error.source() {
+        Some(source) => format!("{error}: {source}"),
+        None => error.to_string(),
+    }
+}
