@@ -1,13 +1,32 @@
-//! The text of a note in a node's own view. Older releases parse it, so it must not change.
+//! The wire format of a note in a node's local status: a kind, and one string with its fields.
+//!
+//! | kind | string |
+//! |---|---|
+//! | `Setting` | `KEY=VALUE` |
+//! | `Comparing`, `ComparedOnHold` | `TOPIC-PARTITION: TEXT` |
+//! | `Sick` | `ILLNESS`, then ` NODE_ID` for each peer |
+//! | all others | `TEXT` |
+//!
+//! Older releases send and parse the same strings, so the format must not change. It does not
+//! depend on how a note is displayed. `TEXT` is passed on as it is, and may be reworded.
 
 use kraftd_core::types::{Illness, NodeId, Note, NoteKind, PartitionId};
 
 pub(super) fn encode(note: &Note) -> String {
     match note {
-        Note::Sick { peers, .. } => peers
-            .iter()
-            .fold(note.to_string(), |text, id| format!("{text} {id}")),
-        _ => note.to_string(),
+        Note::Plain(_, text) => text.clone(),
+        Note::Setting { key, value } => format!("{key}={value}"),
+        Note::Comparison {
+            topic,
+            index,
+            numbers,
+            ..
+        } => format!("{topic}-{}: {numbers}", index.0),
+        Note::Sick { illness, peers } => {
+            let mut words = vec![illness.name().to_owned()];
+            words.extend(peers.iter().map(|peer| peer.0.to_string()));
+            words.join(" ")
+        }
     }
 }
 
