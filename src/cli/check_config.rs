@@ -4,7 +4,9 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use kraftd_core::types::{OneLine, counted};
-use kraftd_shell::config::{Config, Finding, Severity, jvm};
+use kraftd_shell::config::{
+    self, Config, Finding, FindingKind, Override, PropertyOrigin, Severity, jvm,
+};
 use kraftd_shell::storage::recovery::presence;
 use serde_json::json;
 
@@ -29,17 +31,14 @@ pub fn check_config(
     as_json: bool,
     out: &mut dyn Write,
 ) -> io::Result<u8> {
-    let (mut findings, starts) = match configuration::load(path, overrides) {
-        Ok((loaded, _)) => {
-            let refusal = misplaced_directory(&loaded.config);
-            let starts = refusal.is_none();
-            (
-                [loaded.warnings, loaded.notes, Vec::from_iter(refusal)].concat(),
-                starts,
-            )
-        }
+    let (mut reviewed, _) = configuration::review(path, &Override::of_arguments(overrides));
+    let misplaced = reviewed.config.as_ref().and_then(misplaced_directory);
+    config::add_further(&mut reviewed.findings, Vec::from_iter(misplaced));
+    let (mut findings, starts) = match reviewed.finish() {
+        Ok(loaded) => ([loaded.warnings, loaded.notes].concat(), true),
         Err(findings) => (findings, false),
     };
+
     // A start under the name `java` would apply the rules of an exporter in `KAFKA_OPTS`.
     if let Some((_, warnings)) = RuleFile::of(jvm::options()) {
         findings.extend(warnings);
@@ -57,20 +56,20 @@ pub fn check_config(
 
 fn misplaced_directory(config: &Config) -> Option<Finding> {
     let fault = presence::check_placement(&config.metadata_log_dir, &config.log_dirs).err()?;
-    let key = match config.log_dirs.contains(&fault.path) {
-        true => "log.dirs",
-        false => "metadata.log.dir",
+    let key = if config.log_dirs.contains(&fault.path) {
+        "log.dirs"
+    } else {
+        "metadata.log.dir"
     };
-    let help = fault.help?;
+
     Some(Finding {
         severity: Severity::Error,
+        kind: FindingKind::Directory,
         key: key.to_owned(),
+        origin: None,
         value: None,
-        rule: fault
-            .sentence
-            .strip_suffix(&format!("; {help}"))?
-            .to_owned(),
-        fix: help.trim_end_matches('.').to_owned(),
+        rule: fault.what,
+        fix: fault.help?.trim_end_matches('.').to_owned(),
     })
 }
 
@@ -86,6 +85,36 @@ const fn label(severity: Severity) -> &'static str {
         Severity::Unsupported => "unsupported",
         Severity::Error => "error",
     }
+}
+
+const fn kind_name(kind: FindingKind) -> &'static str {
+    match kind {
+        FindingKind::File => "file",
+        FindingKind::Missing => "missing",
+        FindingKind::Value => "value",
+        FindingKind::Unknown => "unknown",
+        FindingKind::Unused => "unused",
+        FindingKind::Provider => "provider",
+        FindingKind::Tls => "tls",
+        FindingKind::Authentication => "authentication",
+        FindingKind::Directory => "directory",
+        FindingKind::Jvm => "jvm",
+    }
+}
+
+fn origin_json(origin: &PropertyOrigin) -> serde_json::Value {
+    let mut object = json!({"file": null, "line": null, "variable": null, "flag": null});
+    match origin {
+        PropertyOrigin::File { path, line } => {
+            object["file"] = json!(path.display().to_string());
+            object["line"] = json!(line);
+        }
+        PropertyOrigin::Variable(name) => object["variable"] = json!(name),
+        PropertyOrigin::Override | PropertyOrigin::Flag(_) => {
+            object["flag"] = json!(origin.to_string());
+        }
+    }
+    object
 }
 
 fn print_text(
@@ -128,6 +157,8 @@ fn print_json(
             "value": finding.value,
             "rule": finding.rule,
             "fix": finding.fix,
+            "kind": kind_name(finding.kind),
+            "origin": finding.origin.as_deref().map(origin_json),
         })
     });
     let document = json!({
@@ -234,6 +265,9 @@ mod tests {
         assert_eq!(finding["key"], "num.partitions");
         assert_eq!(finding["value"], "0");
         assert_eq!(finding["rule"], "must be from 1 to 2147483647");
+        assert_eq!(finding["kind"], "value");
+        assert_eq!(finding["origin"]["file"], document["file"]);
+        assert_eq!(finding["origin"]["line"], 7);
     }
 
     #[test]

@@ -3,48 +3,61 @@
 
 use std::path::Path;
 
-use kraftd_shell::config::{self, Finding, Loaded};
+use kraftd_shell::config::{self, Finding, Loaded, Override, Purpose, Reviewed};
 
 use super::migration;
 use crate::runtime::{self, Logins};
 
-/// Reads the file at `path`, applies `overrides` and runs all checks.
+/// Reads the file at `path`, applies the arguments of `--override` and runs all checks.
 ///
 /// # Errors
 /// All findings, including warnings, if one of them prevents the start.
 pub(super) fn load(path: &Path, overrides: &[String]) -> Result<(Loaded, Logins), Vec<Finding>> {
-    let mut loaded = config::load(path, overrides)?;
-    if let Some(refusal) = migration::refusal(&loaded.config) {
+    load_with(path, &Override::of_arguments(overrides))
+}
+
+/// As [`load`], with overrides of any origin.
+pub(super) fn load_with(
+    path: &Path,
+    overrides: &[Override],
+) -> Result<(Loaded, Logins), Vec<Finding>> {
+    let (reviewed, logins) = review(path, overrides);
+    let loaded = reviewed.finish()?;
+    let logins = logins.expect("credentials that cannot be loaded have a refusal");
+    Ok((loaded, logins))
+}
+
+/// Runs all checks. A refusal does not end them, so that one run reports all findings.
+pub(super) fn review(path: &Path, overrides: &[Override]) -> (Reviewed, Option<Logins>) {
+    let mut reviewed = config::review(Purpose::Start, path, overrides);
+    let Some(config) = &reviewed.config else {
+        return (reviewed, None);
+    };
+
+    if let Some(refusal) = migration::refusal(config) {
         // The Java controller still needs the properties that these warnings would remove.
-        loaded
-            .warnings
-            .retain(|warning| !warning.key.starts_with("zookeeper."));
-        loaded.warnings.push(refusal);
-        return Err(loaded.warnings);
+        let findings = &mut reviewed.findings;
+        findings.retain(|finding| finding.refuses() || !finding.key.starts_with("zookeeper."));
+        findings.push(refusal);
     }
 
     #[cfg(feature = "gssapi")]
-    restart_with_keytab(&loaded.config);
-    match runtime::secure(&loaded.config) {
-        Ok((secured, warnings)) => {
-            loaded.warnings.extend(warnings);
-            Ok((loaded, secured))
-        }
-        Err(findings) => {
-            loaded.warnings.extend(findings);
-            Err(loaded.warnings)
-        }
-    }
+    restart_with_keytab(kraftd_shell::auth::gssapi::environment(config));
+    let (logins, further) = match runtime::secure(config) {
+        Ok((logins, warnings)) => (Some(logins), warnings),
+        Err(findings) => (None, findings),
+    };
+    config::add_further(&mut reviewed.findings, further);
+    (reviewed, logins)
 }
 
 /// Restarts this program with the environment variables by which the Kerberos library finds its
 /// keytab. Returns if they are set already. If the restart fails, the check of the listener reports
 /// the missing variables.
 #[cfg(feature = "gssapi")]
-pub(super) fn restart_with_keytab(config: &config::Config) {
+pub(super) fn restart_with_keytab(wanted: Vec<(&str, String)>) {
     use std::os::unix::process::CommandExt as _;
 
-    let wanted = kraftd_shell::auth::gssapi::environment(config);
     let is_set = |(name, value): &(&str, String)| std::env::var(name).is_ok_and(|it| it == *value);
     if wanted.iter().all(is_set) {
         return;

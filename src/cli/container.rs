@@ -5,15 +5,16 @@ use std::env;
 use std::path::Path;
 use std::process::ExitCode;
 
+use anyhow::{Context as _, anyhow, bail};
 use clap::Parser;
 use kraftd_core::types::quote;
-use kraftd_shell::config::{self, Config, DIRECTORY_KEYS};
+use kraftd_shell::config::{self, Config, DIRECTORY_KEYS, Override, PropertyOrigin};
 use kraftd_shell::storage::recovery::presence;
 
 use super::start::Platform;
 use super::storage_tool::{FormatArgs, format_silently};
 use super::usage::StartArgs;
-use super::{configuration, report, start};
+use super::{configuration, start};
 
 /// Where that image looks for a file.
 const MOUNTED_FILE: &str = "/mnt/shared/config/server.properties";
@@ -29,7 +30,7 @@ struct Format {
 }
 
 /// Formats new directories and runs the controller.
-pub(super) fn run(mut args: StartArgs, all: fn() -> clap::Command) -> ExitCode {
+pub(super) fn run(mut args: StartArgs, all: fn() -> clap::Command) -> anyhow::Result<ExitCode> {
     // The metadata contains credentials.
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o027));
     let default = if Path::new(MOUNTED_FILE).exists() {
@@ -37,49 +38,49 @@ pub(super) fn run(mut args: StartArgs, all: fn() -> clap::Command) -> ExitCode {
     } else {
         "/dev/null"
     };
-    let file = args.file.get_or_insert_with(|| default.into());
-    let platform = match add_variables(&mut args.overrides) {
-        Ok(platform) => platform,
-        Err(reason) => return report::refuse(&reason),
-    };
+    let file = args.file.get_or_insert_with(|| default.into()).clone();
+    let platform = read_variables(&args.overrides)?;
+
     // An invalid configuration must not format anything; the start reports its findings.
-    if let Ok((loaded, _)) = configuration::load(file, &args.overrides)
-        && let Err(reason) = prepare(&loaded.config, file, &args.overrides)
-    {
-        return report::refuse(&reason);
+    let overrides = platform.overrides(&args);
+    if let Ok((loaded, _)) = configuration::load_with(&file, &overrides) {
+        let as_argument = |Override { key, value, .. }: &Override| format!("{key}={value}");
+        let arguments = Vec::from_iter(overrides.iter().map(as_argument));
+        prepare(&loaded.config, &file, &arguments)?;
     }
+
     let level =
         variable("KAFKA_LOG4J_ROOT_LOGLEVEL").map(|it| it.to_lowercase().replace("fatal", "error"));
     args.logs.log_level = args.logs.log_level.or(level);
     start::run(&args, &platform, all)
 }
 
-/// Adds the keys in the environment that `overrides` do not set. The image writes its variables
-/// into a properties file, so they have the escapes of one.
-fn add_variables(overrides: &mut Vec<String>) -> Result<Platform, String> {
-    let mut settings = settings();
-    for (key, _) in overrides.iter().filter_map(|it| it.split_once('=')) {
-        settings.remove(key);
+/// Reads the properties in the environment that `overrides` do not set. The image writes its
+/// variables into a properties file, so they have the escapes of one.
+fn read_variables(overrides: &[String]) -> anyhow::Result<Platform> {
+    let mut variables = variables();
+    for property in Override::of_arguments(overrides) {
+        variables.remove(&property.key);
     }
+
     let mut platform = Platform::default();
-    for (key, text) in settings {
-        let name = key.replace('_', "..").replace('-', "...").replace('.', "_");
-        let name = format!("KAFKA_{}", quote(&name.to_uppercase()));
-        let text = config::unescape(&text);
-        let text = text.map_err(|rule| format!("{name}: {rule}; write a backslash twice"))?;
-        overrides.push(format!("{key}={text}"));
+    for (key, Variable { name, value }) in variables {
+        let name = quote(&name);
+        let value = config::unescape(&value)
+            .map_err(|error| anyhow!("{name}: {error}; write a backslash twice"))?;
         if key.starts_with("cfg.") {
             platform.advice = Some(BITNAMI);
         }
-        platform.variables.insert(key, name);
+        let origin = PropertyOrigin::Variable(name);
+        platform.variables.push(Override::new(&key, &value, origin));
     }
     Ok(platform)
 }
 
 /// Formats new directories, unless the data may be in another place.
-fn prepare(config: &Config, file: &Path, overrides: &[String]) -> Result<(), String> {
+fn prepare(config: &Config, file: &Path, overrides: &[String]) -> anyhow::Result<()> {
     let dir = &config.metadata_log_dir;
-    presence::check_placement(dir, &config.log_dirs).map_err(|fault| fault.sentence)?;
+    presence::check_placement(dir, &config.log_dirs)?;
     let is_empty = match dir.read_dir() {
         Ok(mut entries) => entries.all(is_lost_and_found),
         Err(_) => !dir.exists(),
@@ -90,16 +91,16 @@ fn prepare(config: &Config, file: &Path, overrides: &[String]) -> Result<(), Str
     let dir = dir.display();
     match (variable(FORMAT_OPTIONS).as_deref(), is_empty) {
         (Some("none"), false) => Ok(()),
-        (Some("none"), true) => Err(format!(
+        (Some("none"), true) => bail!(
             "{dir} is empty, and {FORMAT_OPTIONS} is none: mount the node's volume there. If the \
              volume is lost, see \"Replace a voter\" in docs/guide/voters.md"
-        )),
+        ),
         // Each image has another default.
-        (_, true) if !is_named => Err(format!(
+        (_, true) if !is_named => bail!(
             "KAFKA_LOG_DIRS is not set, and the default {dir} is empty and would be lost with the \
              container: set it to the volume, which is /var/lib/kafka/data in this image and in \
              cp-kafka"
-        )),
+        ),
         _ => format(file, overrides),
     }
 }
@@ -113,8 +114,8 @@ fn variable(name: &str) -> Option<String> {
     env::var(name).ok().filter(|it| !it.is_empty())
 }
 
-fn format(file: &Path, overrides: &[String]) -> Result<(), String> {
-    let id = variable("CLUSTER_ID").ok_or(
+fn format(file: &Path, overrides: &[String]) -> anyhow::Result<()> {
+    let id = variable("CLUSTER_ID").context(
         "CLUSTER_ID is not set (it has no prefix KAFKA_): give all nodes the same id, from \
                 `kraftd random-uuid`",
     )?;
@@ -128,23 +129,36 @@ fn format(file: &Path, overrides: &[String]) -> Result<(), String> {
         .chain(options.split_whitespace());
     // The full error could quote a password.
     let parsed = Format::try_parse_from(words).map_err(|error| {
-        format!(
+        anyhow!(
             "{FORMAT_OPTIONS}: {}; see `kraftd help format`",
             error.kind()
         )
     })?;
     format_silently(&parsed.args, overrides)
-        .map_err(|reason| format!("{reason} (format takes CLUSTER_ID and {FORMAT_OPTIONS})"))
+        .map_err(|error| anyhow!("{error:#} (format takes CLUSTER_ID and {FORMAT_OPTIONS})"))
 }
 
-/// The configuration keys in the environment.
-pub(super) fn settings() -> BTreeMap<String, String> {
-    let pairs = env::vars_os().filter_map(|(name, value)| {
-        Some((key(name.to_str()?)?, value.to_string_lossy().into_owned()))
+/// An environment variable that sets a property.
+struct Variable {
+    name: String,
+    value: String,
+}
+
+/// The variables by the keys that they set.
+fn variables() -> BTreeMap<String, Variable> {
+    let all = env::vars_os().filter_map(|(name, value)| {
+        let name = name.into_string().ok()?;
+        let value = value.to_string_lossy().into_owned();
+        Some((key(&name)?, Variable { name, value }))
     });
-    pairs
-        .filter(|(key, value)| key != "advertised.listeners" || !value.is_empty())
+    all.filter(|(key, variable)| key != "advertised.listeners" || !variable.value.is_empty())
         .collect()
+}
+
+/// The properties in the environment.
+pub(super) fn settings() -> BTreeMap<String, String> {
+    let all = variables().into_iter();
+    all.map(|(key, variable)| (key, variable.value)).collect()
 }
 
 /// The key of a variable; `None` for others, and for those that configure the JVM.

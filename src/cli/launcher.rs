@@ -8,6 +8,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
+use anyhow::{Context as _, anyhow, bail};
 use clap::Parser;
 use kraftd_core::types::quote;
 use kraftd_shell::config::jvm::{self, Options};
@@ -51,14 +52,14 @@ struct Server {
 }
 
 /// Runs the arguments of `java`.
-pub(super) fn run(line: &[String], all: fn() -> clap::Command) -> ExitCode {
+pub(super) fn run(line: &[String], all: fn() -> clap::Command) -> anyhow::Result<ExitCode> {
     let words = match jvm::split(line).1 {
         [class, words @ ..] if class == "kafka.Kafka" && !words.is_empty() => words,
-        _ => return hand_over(),
+        _ => return Ok(hand_over()),
     };
     if let Err(reason) = check_role(words) {
-        report::note(&format!("Java runs {}: {reason}", quote(&words[0])));
-        return hand_over();
+        report::note(&format!("Java runs {}: {reason:#}", quote(&words[0])));
+        return Ok(hand_over());
     }
     let mut platform = Platform {
         greeting: Some(greeting(jvm::options())),
@@ -68,18 +69,18 @@ pub(super) fn run(line: &[String], all: fn() -> clap::Command) -> ExitCode {
         Ok(logging) => platform.log4j = logging,
         Err(error) => {
             let effect = "kraftd logs only to stderr, and takes its levels from RUST_LOG";
-            platform.warning = Some(format!("{error}. {effect}"));
+            platform.warning = Some(format!("{error:#}. {effect}"));
         }
     }
 
     match Server::try_parse_from(words) {
         Ok(server) => start::run(&server.args, &platform, all),
-        Err(error) => report::refuse(error.to_string().trim()),
+        Err(error) => bail!("{}", error.to_string().trim()),
     }
 }
 
 /// Checks that `FILE [--override KEY=VALUE]...` describes a node that is only a controller.
-fn check_role(words: &[String]) -> Result<(), String> {
+fn check_role(words: &[String]) -> anyhow::Result<()> {
     let overrides = words.windows(2).filter_map(|pair| match &*pair[0] {
         "--override" => Some(pair[1].clone()),
         _ => pair[1].strip_prefix("--override=").map(str::to_owned),
@@ -87,15 +88,17 @@ fn check_role(words: &[String]) -> Result<(), String> {
     let file = Path::new(&words[0]);
     // A pipe would be empty for the next reader.
     if fs::metadata(file).is_ok_and(|it| !it.is_file()) {
-        return Err("it is not a regular file".to_owned());
+        bail!("it is not a regular file");
     }
-    match config::read_roles(file, &overrides.collect::<Vec<_>>())? {
-        roles if roles == ["controller"] => Ok(()),
-        roles => Err(format!(
-            "it has process.roles={}, not controller",
-            quote(&roles.join(","))
-        )),
+
+    // The caller names the file, and leaves the fix to Java.
+    let roles = config::read_roles(file, &Vec::from_iter(overrides))
+        .map_err(|finding| anyhow!(finding.rule))?;
+    if roles != ["controller"] {
+        let roles = quote(&roles.join(","));
+        bail!("it has process.roles={roles}, not controller");
     }
+    Ok(())
 }
 
 /// The line that says what kraftd drops: only names, since values can be passwords.
@@ -123,20 +126,23 @@ fn greeting(options: &Options) -> String {
 
 /// Replaces this process by the real JVM.
 fn hand_over() -> ExitCode {
-    let Err(reason) = real_java().and_then(|mut java| {
-        let error = java.args(env::args_os().skip(1)).exec();
-        Err::<std::convert::Infallible, _>(format!("{}: {error}", java.get_program().display()))
-    });
-    report::note(&format!("this command needs the real Java, but {reason}"));
+    let error = match real_java() {
+        Ok(mut java) => {
+            let error = java.args(env::args_os().skip(1)).exec();
+            anyhow!("{}: {error}", java.get_program().display())
+        }
+        Err(error) => error,
+    };
+    report::note(&format!("this command needs the real Java, but {error:#}"));
     ExitCode::from(NOT_FOUND)
 }
 
 /// The JVM, in an environment that does not lead wrapper scripts or other copies of kraftd back to
 /// this program.
-fn real_java() -> Result<Command, String> {
+fn real_java() -> anyhow::Result<Command> {
     let identity = |it: Metadata| (it.dev(), it.ino());
     let own = env::current_exe().and_then(fs::metadata).map(identity);
-    let own = own.map_err(|error| format!("kraftd cannot find its own program: {error}"))?;
+    let own = own.context("kraftd cannot find its own program")?;
     let is_own =
         |folder: &Path| fs::metadata(folder.join("java")).is_ok_and(|it| identity(it) == own);
     let bin = |name| Some(Path::new(&env::var_os(name).filter(|it| !it.is_empty())?).join("bin"));
@@ -148,9 +154,9 @@ fn real_java() -> Result<Command, String> {
         folder.is_absolute() && file.is_ok_and(|it| it.is_file() && it.mode() & 0o111 != 0)
     };
     let folder = match bin(REAL_HOME) {
-        Some(folder) if is_own(&folder) => return Err(format!("{REAL_HOME} names kraftd")),
+        Some(folder) if is_own(&folder) => bail!("{REAL_HOME} names kraftd"),
         Some(folder) => folder,
-        None => path.iter().find(has_java).cloned().ok_or_else(|| {
+        None => path.iter().find(has_java).cloned().with_context(|| {
             format!("PATH has no other java: set {REAL_HOME} to the former JAVA_HOME")
         })?,
     };
@@ -160,14 +166,12 @@ fn real_java() -> Result<Command, String> {
         .unwrap_or(0_u32);
     if depth >= DEPTH_MAX {
         let folder = folder.display();
-        return Err(format!(
-            "{folder}/java leads back to kraftd: set {REAL_HOME} to the home of a JVM"
-        ));
+        bail!("{folder}/java leads back to kraftd: set {REAL_HOME} to the home of a JVM");
     }
     let mut java = Command::new(folder.join("java"));
     java.env(DEPTH, (depth + 1).to_string());
     if !removed.is_empty() {
-        java.env("PATH", env::join_paths(path).map_err(|it| it.to_string())?);
+        java.env("PATH", env::join_paths(path)?);
     }
     if bin("JAVA_HOME").is_some_and(|it| is_own(&it)) {
         java.env_remove("JAVA_HOME");

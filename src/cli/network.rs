@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kraftd_common::Failure;
+use kraftd_common::{Failure, FailureKind};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::runtime::Client;
@@ -18,7 +18,9 @@ impl Network {
     pub(super) fn new() -> Result<Self, Failure> {
         let runtime = Builder::new_current_thread().enable_all().build();
         let runtime =
-            runtime.map_err(|error| format!("cannot start the network client: {error}"))?;
+            runtime.map_err(|error| {
+            FailureKind::Invalid.with(format!("cannot start the network client: {error}"))
+        })?;
         Ok(Self {
             runtime: Some(runtime),
         })
@@ -32,7 +34,7 @@ impl Network {
     ) -> Result<(), Failure> {
         let of_file = Some(client.settings.request_timeout).filter(|_| client.has_timeout);
         client.settings.request_timeout = timeout.or(of_file).unwrap_or(TIMEOUT);
-        Ok(self.block_on(client.start())?)
+        self.block_on(client.start())
     }
 
     pub(super) fn block_on<T>(&self, work: impl Future<Output = T>) -> T {

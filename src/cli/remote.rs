@@ -3,18 +3,19 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
-use kraftd_common::reason::Reason;
+use anyhow::{Context as _, bail};
 use kraftd_common::{Failure, FailureKind};
 use kraftd_diagnosis::ClusterFacts;
 use kraftd_diagnosis::checks::quorum::doubt_voters;
 use kraftd_diagnosis::facts::voter::{Answer, Target};
-use kraftd_diagnosis::remedies::Connection;
+use kraftd_diagnosis::remedies::{Connection, Login};
+use kraftd_shell::config::client::{BootstrapAddresses, ConfigPlace, PeerKind};
 pub(super) use kraftd_shell::storage::backup::archive::temporary_dir;
 
 use super::addresses::{FetchArgs, RemoteArgs};
 use super::past::Past;
 use super::progress::phase;
-use super::{network, report};
+use super::{network, report, variables};
 use crate::observer::clients::brokers::{self, Brokers};
 use crate::observer::clients::quorum::survey;
 use crate::observer::metadata::origin::Origin;
@@ -42,21 +43,23 @@ impl Remote {
     }
 
     /// Adds to a failure to get the log that the brokers cannot replace the log.
-    pub(super) fn without_log(&self, what: &str, failure: Failure) -> Failure {
+    pub(super) fn without_log(&self, what: &str, error: anyhow::Error) -> anyhow::Error {
         use FailureKind::{Denied, Hidden, Unreachable};
-        if !self.names_brokers() || !matches!(failure.kind, Denied | Hidden | Unreachable) {
-            return failure;
+        let failure = error.chain().find_map(|cause| cause.downcast_ref::<Failure>());
+        match failure.map(|failure| failure.kind) {
+            Some(kind @ (Denied | Hidden | Unreachable)) if self.names_brokers() => {
+                let need = "needs the metadata log, which only the controllers serve";
+                kind.with(format!("{what} {need}. {error:#}")).into()
+            }
+            _ => error,
         }
-        failure.kind.with(format!(
-            "{what} needs the metadata log, which only the controllers serve. {failure}"
-        ))
     }
 
     /// For the commands that an answer prints.
     pub(super) fn connection(&self) -> Connection {
         let [controller_login, broker_login] =
             [&self.args.command_config, &self.args.broker_config]
-                .map(|it| ClientConfig::login(it.as_ref()?));
+                .map(|file| describe_client_config(file.as_ref()?));
         let options = [
             (
                 "--bootstrap-controller",
@@ -86,21 +89,29 @@ impl Remote {
         }
     }
 
-    /// The login for brokers. Its servers are brokers only with `--bootstrap-server`.
-    pub(super) fn broker_client(&self) -> Result<Client, String> {
-        let servers = self.args.bootstrap_server.as_deref();
+    /// The client for brokers. Its servers are brokers only with `--bootstrap-server`.
+    pub(super) fn broker_client(&self) -> Result<Client, Failure> {
+        let args = &self.args;
+        let servers = match (&args.bootstrap_server, &args.bootstrap_controller) {
+            (Some(brokers), _) => Some(variables::addresses(brokers, PeerKind::Brokers)),
+            (None, Some(text)) => Some(variables::addresses(text, PeerKind::Controllers)),
+            (None, None) => None,
+        };
+        // With --bootstrap-controller, a change of --command-config would affect the controllers.
+        let needs_own_file = args.broker_config.is_some() || args.bootstrap_controller.is_some();
+        let place = if self.names_brokers() && needs_own_file {
+            ConfigPlace::BrokerConfig
+        } else {
+            ConfigPlace::CommandConfig
+        };
+
         let config = ClientConfig::read(&ClientOptions {
-            file: self
-                .args
-                .broker_config
-                .as_deref()
-                .or(self.args.command_config.as_deref()),
-            servers: servers.or(self.args.bootstrap_controller.as_deref()),
+            file: args.broker_config.as_deref().or(args.command_config.as_deref()),
+            place,
+            servers,
             ..ClientOptions::default()
-        });
-        config
-            .map_err(|it| it.replace("-controller", "-server"))?
-            .load()
+        })?;
+        Ok(Client::load(config)?)
     }
 
     /// What `--bootstrap-server` tells. The first call prints the notes. A command that knows the
@@ -124,23 +135,18 @@ impl Remote {
         match found {
             Err(it) if is_tolerable(it) => Ok(None),
             // The exit code of `Unreachable` stands for controllers.
-            Err(it) if it.kind != FailureKind::Invalid => Err(format!(
-                "{it}. Name several brokers. If no broker runs, use --bootstrap-controller"
-            )
-            .into()),
-            Err(it) => Err(it.text.clone().into()),
-            Ok(it) => Ok(Some(it)),
+            Err(failure) if failure.kind != FailureKind::Invalid => {
+                let advice = "Name several brokers. If no broker runs, use --bootstrap-controller";
+                Err(FailureKind::Invalid.with(format!("{failure}. {advice}")))
+            }
+            Err(failure) => Err(failure.clone()),
+            Ok(brokers) => Ok(Some(brokers)),
         }
     }
 
     fn query_brokers(&self) -> Result<Brokers, Failure> {
-        let mut client = self.broker_client()?;
-        if self.args.broker_config.is_some() || self.args.bootstrap_controller.is_some() {
-            client.respell("--command-config", "--broker-config");
-        }
-        network::with_client(client, None, async |client: &Client| {
-            let found = brokers::query(&client.settings, &client.servers).await;
-            found.map_err(|it| it.kind.with(client.reword(&it.text)))
+        network::with_client(self.broker_client()?, None, async |client: &Client| {
+            brokers::query(&client.settings, &client.servers).await
         })?
     }
 
@@ -173,35 +179,61 @@ impl Remote {
             overrides,
             ..ClientOptions::default()
         })?;
-        client.warnings.iter().for_each(|it| report::note(it));
+        for warning in &client.warnings {
+            report::note(&warning.to_string());
+        }
         Ok(client)
     }
 
     /// Adds these arguments to `options`, whose file replaces `--command-config`.
     pub(super) fn client_with(&self, options: ClientOptions<'_>) -> Result<Client, Failure> {
+        let servers = self.controller_addresses(&options)?;
+        let is_shared = self.args.command_config.is_some() && self.args.broker_config.is_none();
+        let place = match options.file {
+            Some(file) => ConfigPlace::Argument(file.to_path_buf()),
+            None if is_shared && matches!(self.brokers(), Ok(Some(_))) => {
+                ConfigPlace::SharedCommandConfig
+            }
+            None => ConfigPlace::CommandConfig,
+        };
+
         let config = ClientConfig::read(&ClientOptions {
             file: options.file.or(self.args.command_config.as_deref()),
-            is_argument: options.file.is_some(),
-            servers: match options.is_offline {
-                true => None,
-                // The observer replaces these addresses before it connects.
-                false if options.may_wait && self.awaits_broker() => {
-                    self.args.bootstrap_server.as_deref()
-                }
-                false => self.controllers()?,
-            },
+            place,
+            servers,
             ..options
         })?;
         #[cfg(feature = "gssapi")]
-        super::configuration::restart_with_keytab(&config.config);
-        let mut client = config.load()?;
-        let is_shared = self.args.command_config.is_some() && self.args.broker_config.is_none();
-        if is_shared && matches!(self.brokers(), Ok(Some(_))) {
-            let both = "in a new --command-config, and pass the present file, which the brokers \
-                        accept, as --broker-config";
-            client.respell("in --command-config", both);
+        {
+            let scopes = std::slice::from_ref(&config.security);
+            let variables = kraftd_shell::auth::gssapi::environment_of(scopes);
+            super::configuration::restart_with_keytab(variables);
         }
-        Ok(client)
+        Ok(Client::load(config)?)
+    }
+
+    fn controller_addresses(
+        &self,
+        options: &ClientOptions<'_>,
+    ) -> Result<Option<BootstrapAddresses<'_>>, Failure> {
+        if options.is_offline {
+            return Ok(None);
+        }
+        // The observer replaces the addresses of the brokers before it connects.
+        let text = if options.may_wait && self.awaits_broker() {
+            self.args.bootstrap_server.as_deref()
+        } else {
+            self.controllers()?
+        };
+
+        Ok(text.map(|text| match self.args.bootstrap_controller {
+            Some(_) => variables::addresses(text, PeerKind::Controllers),
+            None => BootstrapAddresses {
+                text,
+                peers: PeerKind::Controllers,
+                origin: None,
+            },
+        }))
     }
 
     /// From the flag, or else from the brokers.
@@ -211,14 +243,16 @@ impl Remote {
     }
 
     /// The cluster, if one is named, or else the files.
-    pub(super) fn open(&self, path: Option<&Path>, wants_history: bool) -> Result<Origin, Failure> {
-        let cluster = self.fetch(wants_history)?;
-        cluster.map_or_else(|| files(path.unwrap_or_else(|| Path::new(""))), Ok)
+    pub(super) fn open(&self, path: Option<&Path>, wants_history: bool) -> anyhow::Result<Origin> {
+        match self.fetch(wants_history)? {
+            Some(cluster) => Ok(cluster),
+            None => Ok(files(path.unwrap_or_else(|| Path::new("")))?),
+        }
     }
 
     /// Copies the snapshot and the log of the leader, if a cluster is named; with `wants_history`,
     /// all the log that the leader has.
-    pub(super) fn fetch(&self, wants_history: bool) -> Result<Option<Origin>, Failure> {
+    pub(super) fn fetch(&self, wants_history: bool) -> anyhow::Result<Option<Origin>> {
         let Some(servers) = self.controllers()? else {
             return Ok(None);
         };
@@ -245,7 +279,7 @@ impl Remote {
         if is_first {
             exit_on_stop(|| drop(current_copy().take().map(std::fs::remove_dir_all)))?;
         }
-        let committed = ran?.ok_or("stopped by a signal")?;
+        let committed = ran?.context("stopped by a signal")?;
         Ok(Some(Origin::Cluster {
             servers: servers.to_owned(),
             dir,
@@ -258,13 +292,12 @@ impl Remote {
         &self,
         path: Option<&Path>,
         wants_history: bool,
-    ) -> Result<Origin, Failure> {
+    ) -> anyhow::Result<Origin> {
         if let Some(name) = path.and_then(Path::to_str)
             && !name.contains(['/', ':'])
             && !Path::new(name).exists()
         {
-            let hint = format!("{name} is no file or directory; for a topic, write --topic {name}");
-            return Err(hint.into());
+            bail!("{name} is no file or directory; for a topic, write --topic {name}");
         }
         self.open(path, wants_history)
     }
@@ -292,13 +325,23 @@ impl Remote {
 
 /// The answers of the bootstrap servers, of `known`, and of all controllers that they name.
 pub(super) async fn survey(client: &Client, known: &[Target]) -> Vec<Answer> {
-    let mut answers = survey::survey(&client.settings, &client.servers, known).await;
-    for answer in &mut answers {
-        if let Err(Reason::Failed(call)) = &mut answer.view {
-            call.error = client.reword(&call.error);
-        }
-    }
-    answers
+    survey::survey(&client.settings, &client.servers, known).await
+}
+
+/// How this client config connects; `None` if it is invalid.
+fn describe_client_config(file: &Path) -> Option<Login> {
+    let (protocol, is_of_node) = ClientConfig::protocol_in(file)?;
+    // Another command cannot read the same pipe.
+    let file = if file.is_file() {
+        file.to_string_lossy().into_owned()
+    } else {
+        Login::UNKNOWN_FILE.to_owned()
+    };
+    Some(Login {
+        file,
+        protocol,
+        is_of_node,
+    })
 }
 
 /// The directory that a signal must delete. A command may copy a cluster many times.
@@ -323,7 +366,7 @@ pub(super) fn files(path: &Path) -> Result<Origin, Failure> {
     let port = name.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
     if matches!(port, Some(Ok(_))) && !path.exists() {
         let hint = format!("for a running cluster, pass --bootstrap-controller {name}");
-        return Err(format!("{name} is no file or directory; {hint}").into());
+        return Err(FailureKind::Invalid.with(format!("{name} is no file or directory; {hint}")));
     }
     Ok(Origin::Files(path.to_path_buf()))
 }

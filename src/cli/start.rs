@@ -1,15 +1,16 @@
 //! `kraftd FILE` and `kraftd start FILE`.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::ExitCode;
 
+use anyhow::{Context as _, bail};
 use kraftd_core::raft::RecoveryOptions;
 use kraftd_core::types::conflict::Choice;
-use kraftd_shell::config::Finding;
 use kraftd_shell::config::log4j::Logging;
+use kraftd_shell::config::{Finding, Override, PropertyOrigin};
 
-use super::usage::{StartArgs, unknown_command};
+use super::hint::unknown_command;
+use super::usage::StartArgs;
 use super::{configuration, logging, report};
 use crate::runtime::{self, HTTP_KEY};
 
@@ -22,59 +23,59 @@ pub(super) struct Platform {
     pub(super) log4j: Option<Logging>,
     /// A warning that follows the greeting.
     pub(super) warning: Option<String>,
-    /// The environment variable of each key that has one.
-    pub(super) variables: BTreeMap<String, String>,
+    /// The properties that environment variables set.
+    pub(super) variables: Vec<Override>,
     /// The last line of a refusal.
     pub(super) advice: Option<&'static str>,
 }
 
 impl Platform {
-    fn explain(&self, finding: &Finding) -> String {
-        match self.variables.get(&finding.key) {
-            Some(variable) => format!("{finding} (from {variable})"),
-            None => finding.to_string(),
+    /// The properties that replace those of the file. Flags win over variables.
+    pub(super) fn overrides(&self, args: &StartArgs) -> Vec<Override> {
+        let mut overrides = self.variables.clone();
+        overrides.extend(Override::of_arguments(&args.overrides));
+        if let Some(address) = &args.http {
+            let origin = PropertyOrigin::Flag("--http");
+            overrides.push(Override::new(HTTP_KEY, address, origin));
         }
+        overrides
     }
 
     /// Reports the errors, and the warnings that may be their cause.
     fn refuse(&self, findings: &[Finding], file: &Path) -> ExitCode {
-        let is_refused = |key: &String| findings.iter().any(|it| it.refuses() && it.key == *key);
-        for finding in findings
-            .iter()
-            .filter(|it| is_refused(&it.key) || it.is_about(file))
-        {
-            report::note(&self.explain(finding));
+        let is_refused = |key: &str| {
+            let mut refusals = findings.iter().filter(|finding| finding.refuses());
+            refusals.any(|refusal| refusal.key == key)
+        };
+        for finding in findings {
+            if is_refused(&finding.key) || finding.is_about(file) {
+                report::note(&finding.to_string());
+            }
         }
-        let unread = findings.iter().filter(|it| it.is_unread());
-        let unread: Vec<&str> = unread
-            .map(|it| &**self.variables.get(&it.key).unwrap_or(&it.key))
-            .collect();
-        if !unread.is_empty() {
-            report::note(&format!(
-                "ignored, since no key has such a name: {}",
-                unread.join(", ")
-            ));
+
+        let unread = findings.iter().filter(|finding| finding.is_unread());
+        let names = Vec::from_iter(unread.map(|finding| match finding.origin.as_deref() {
+            Some(PropertyOrigin::Variable(name)) => name.as_str(),
+            _ => finding.key.as_str(),
+        }));
+        if !names.is_empty() {
+            let names = names.join(", ");
+            report::note(&format!("ignored, since no key has such a name: {names}"));
         }
+
         self.advice.into_iter().for_each(report::note);
         ExitCode::FAILURE
     }
 }
 
-/// Runs the controller of a server.properties file. Errors go to stderr.
-pub(super) fn run(args: &StartArgs, platform: &Platform, all: fn() -> clap::Command) -> ExitCode {
-    let code = run_logged(args, platform, all);
-    runtime::stderr::flush();
-    code
-}
-
-fn run_logged(args: &StartArgs, platform: &Platform, all: fn() -> clap::Command) -> ExitCode {
-    let Some(file) = &args.file else {
-        return report::refuse("no server.properties file given");
-    };
-    let levels = match logging::start(&args.logs, platform.log4j.as_ref()) {
-        Ok(levels) => levels,
-        Err(reason) => return report::refuse(&reason),
-    };
+/// Runs the controller of a server.properties file.
+pub(super) fn run(
+    args: &StartArgs,
+    platform: &Platform,
+    all: fn() -> clap::Command,
+) -> anyhow::Result<ExitCode> {
+    let file = args.file.as_ref().context("no server.properties file given")?;
+    let levels = logging::start(&args.logs, platform.log4j.as_ref())?;
     if let Some(greeting) = &platform.greeting {
         tracing::info!("{greeting}");
     }
@@ -82,23 +83,22 @@ fn run_logged(args: &StartArgs, platform: &Platform, all: fn() -> clap::Command)
         tracing::warn!("{warning}");
     }
 
-    let mut overrides = args.overrides.clone();
-    overrides.extend(args.http.iter().map(|it| format!("{HTTP_KEY}={it}")));
-    let (loaded, secured) = match configuration::load(file, &overrides) {
+    let (loaded, secured) = match configuration::load_with(file, &platform.overrides(args)) {
         Ok(loaded) => loaded,
         Err(findings) => {
-            if let Some(sentence) = file.to_str().and_then(|it| unknown_command(it, &all())) {
-                return report::refuse(&sentence);
+            if let Some(hint) = file.to_str().and_then(|word| unknown_command(word, &all())) {
+                bail!(hint);
             }
-            return platform.refuse(&findings, file);
+            return Ok(platform.refuse(&findings, file));
         }
     };
     for warning in &loaded.warnings {
-        tracing::warn!("{}", platform.explain(warning));
+        tracing::warn!("{warning}");
     }
     for note in &loaded.notes {
         tracing::info!("{note}");
     }
+
     let recovery = RecoveryOptions {
         accept_lost_vote: args.accept_lost_vote || loaded.config.quorum.accept_lost_vote,
         accept_lost_log: args.accept_lost_log,
@@ -106,10 +106,8 @@ fn run_logged(args: &StartArgs, platform: &Platform, all: fn() -> clap::Command)
         is_restored: args.restored,
         keep_history: args.keep_history.or_else(choice_in_variable),
     };
-    match runtime::run(&loaded.config, secured, file, recovery, levels) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(reason) => report::refuse(&reason),
-    }
+    runtime::run(&loaded.config, secured, file, recovery, levels)?;
+    Ok(ExitCode::SUCCESS)
 }
 
 /// An invalid value is no reason to refuse: only a node that runs can report the right one.
@@ -117,6 +115,9 @@ fn choice_in_variable() -> Option<Choice> {
     let text = std::env::var(Choice::VARIABLE)
         .ok()
         .filter(|it| !it.is_empty())?;
-    let warn = |why: &&str| tracing::warn!("{} has no effect: {why}", Choice::VARIABLE);
-    text.parse().inspect_err(warn).ok()
+    let parsed = text.parse::<Choice>();
+    if let Err(error) = &parsed {
+        tracing::warn!("{} has no effect: {error}", Choice::VARIABLE);
+    }
+    parsed.ok()
 }

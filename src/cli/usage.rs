@@ -6,18 +6,18 @@ use std::process::ExitCode;
 use clap::Args;
 use kraftd_core::types::conflict::Choice;
 
+use super::hint::unknown_command;
 use super::report;
-use crate::observer::metadata::tree::distance;
 
 /// Parses an argument of `--override`. Java accepts a key without `=` and sets it to an empty
 /// value; here it is an error, since it is always a mistake.
 ///
 /// # Errors
 /// A message if the key or `=` is missing.
-pub(super) fn key_and_value(argument: &str) -> Result<String, String> {
+pub(super) fn key_and_value(argument: &str) -> anyhow::Result<String> {
     match argument.split_once('=') {
         Some((key, _)) if !key.trim().is_empty() => Ok(argument.to_owned()),
-        _ => Err("write a key, = and its value, as in node.id=1".to_owned()),
+        _ => anyhow::bail!("write a key, = and its value, as in node.id=1"),
     }
 }
 
@@ -73,35 +73,6 @@ const STORAGE_COMMANDS: [&str; 5] = [
     "feature-dependencies",
 ];
 
-/// The message for a first argument that is neither a command nor a file, with the command that it
-/// resembles most.
-pub(super) fn unknown_command(word: &str, all: &clap::Command) -> Option<String> {
-    let names = all
-        .get_subcommands()
-        .map(|command| command.get_name().to_owned());
-    let names: Vec<String> = names.collect();
-    let is_file = word.contains(['/', '.']) || std::path::Path::new(word).exists();
-    if word.starts_with('-') || is_file || names.iter().any(|name| name == word) {
-        return None;
-    }
-    let near = names.into_iter().filter_map(|name| {
-        // Swapped letters are a likelier mistake than two wrong ones.
-        let is_swapped =
-            name.len() == word.len() && word.chars().all(|letter| name.contains(letter));
-        let is_other = !name.starts_with(word) && !is_swapped;
-        Some((distance(&name, word, 2)?, is_other, name))
-    });
-    let word = kraftd_core::types::OneLine(word);
-    Some(match near.min() {
-        Some((_, _, name)) => {
-            format!("'{word}' is not a command; did you mean the command '{name}'?")
-        }
-        None => {
-            format!("'{word}' is neither a command nor a file; `kraftd help` lists the commands")
-        }
-    })
-}
-
 const NO_DAEMON: &str = "-daemon is not supported, kraftd stays in the foreground: use a service \
                          manager, or `nohup kraftd FILE >kraftd.log 2>&1 &`";
 
@@ -117,8 +88,7 @@ pub(super) fn usage(error: &clap::Error, all: &clap::Command) -> ExitCode {
     };
     match advice.filter(|_| error.use_stderr()) {
         Some(sentence) => report::note(&sentence),
-        // If stdout or stderr is closed, the message cannot be delivered.
-        None => drop(error.print()),
+        None => report::print_usage(error),
     }
     let missing = error.get(clap::error::ContextKind::InvalidArg);
     if missing.is_some_and(|it| it.to_string() == "<SOURCE>") {

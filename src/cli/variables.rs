@@ -5,6 +5,8 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use clap::Command;
+use kraftd_shell::config::PropertyOrigin;
+use kraftd_shell::config::client::{BootstrapAddresses, PeerKind};
 
 use super::profile::{Profile, Profiles, Side};
 
@@ -122,7 +124,7 @@ pub(super) fn complete(
     all: &Command,
     words: Vec<OsString>,
     variable: impl Fn(&str) -> Option<OsString>,
-) -> Result<Completed, String> {
+) -> anyhow::Result<Completed> {
     let mut line = Words { all, words };
     if line.words.get(1).is_some_and(|command| command == PROFILE) {
         return Ok(Completed {
@@ -165,6 +167,28 @@ pub(super) fn complete(
         words: line.words,
         profile: name,
     })
+}
+
+/// The value of `--bootstrap-controller` or `--bootstrap-server` with its origin, which is the
+/// variable if [`complete`] has taken it from there. A profile's addresses are checked already.
+pub(super) fn addresses(text: &str, peers: PeerKind) -> BootstrapAddresses<'_> {
+    let (flag, variable) = match peers {
+        PeerKind::Controllers => ("--bootstrap-controller", "KRAFTD_BOOTSTRAP_CONTROLLER"),
+        PeerKind::Brokers => ("--bootstrap-server", "KRAFTD_BOOTSTRAP_SERVER"),
+    };
+    let is_flag = |word: OsString| word.to_string_lossy().split('=').next() == Some(flag);
+    let is_typed = std::env::args_os().any(is_flag);
+
+    let origin = if !is_typed && std::env::var_os(variable).is_some_and(|value| value == text) {
+        PropertyOrigin::Variable(variable.to_owned())
+    } else {
+        PropertyOrigin::Flag(flag)
+    };
+    BootstrapAddresses {
+        text,
+        peers,
+        origin: Some(origin),
+    }
 }
 
 /// Whether a file has this name, or the name is meant for one: it is relative to the working

@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
+use kraftd_shell::config::client::{ClientConfig, ClientConfigError};
 use kraftd_shell::config::keys::BROKER_CLIENT_CONFIG;
-use kraftd_shell::config::{Config, Finding, Severity};
+use kraftd_shell::config::{Config, Finding, FindingKind, InvalidConfig, Severity};
 use kraftd_shell::server::brokers::BROKER_TIMEOUT;
 
-use super::client::{Client, ClientConfig};
+use super::client::{Client, ClientWarning};
 use super::security::{self, Secured};
 
 /// What the files of a controller's configuration contain.
@@ -34,32 +35,58 @@ pub fn secure(config: &Config) -> Result<(Logins, Vec<Finding>), Vec<Finding>> {
     }
 }
 
+/// Loads the client config `file`. Its findings become those of the property that names it, and
+/// keep their origins in that file.
 pub(super) fn broker_client(file: &str) -> (Option<Client>, Vec<Finding>) {
-    let finding = |severity, line: &str| {
-        let line = line.strip_prefix(&format!("{file}: ")).unwrap_or(line);
-        let (rule, fix) = line
-            .rsplit_once("; ")
-            .unwrap_or((line, "correct that file"));
-        Finding {
-            severity,
-            key: BROKER_CLIENT_CONFIG.to_owned(),
-            value: Some(file.to_owned()),
-            rule: rule.to_owned(),
-            fix: fix.to_owned(),
-        }
+    let about_file = |severity, rule| Finding {
+        severity,
+        kind: FindingKind::Value,
+        key: BROKER_CLIENT_CONFIG.to_owned(),
+        origin: None,
+        value: Some(file.to_owned()),
+        rule,
+        fix: "correct that file".to_owned(),
     };
-    match ClientConfig::for_brokers(Path::new(file)).and_then(ClientConfig::load) {
+    let nested = |severity, inner: &Finding| {
+        // The value of the property is the path, so the rule need not repeat it.
+        let mut finding = if inner.kind == FindingKind::File {
+            about_file(severity, inner.rule.clone())
+        } else {
+            Finding {
+                kind: inner.kind,
+                origin: inner.origin.clone(),
+                ..about_file(severity, inner.problem())
+            }
+        };
+        if !inner.fix.is_empty() {
+            finding.fix.clone_from(&inner.fix);
+        }
+        finding
+    };
+
+    match ClientConfig::for_brokers(Path::new(file)).and_then(Client::load) {
         Ok(mut client) => {
             if !client.has_timeout {
                 client.settings.request_timeout = BROKER_TIMEOUT;
             }
-            let warnings = client.warnings.iter();
-            let warnings = warnings.map(|it| finding(Severity::Warning, it)).collect();
+            let warnings = client.warnings.iter().map(|warning| match warning {
+                ClientWarning::Finding(inner) => nested(Severity::Warning, inner),
+                ClientWarning::Ignored { .. } => about_file(Severity::Warning, warning.to_string()),
+            });
+            let warnings = warnings.collect();
             (Some(client), warnings)
         }
-        Err(text) => {
-            let refusals = text.lines().map(|it| finding(Severity::Unsupported, it));
+        Err(ClientConfigError::Invalid(InvalidConfig(findings))) => {
+            let refusals = findings.iter().filter(|inner| inner.refuses());
+            let refusals = refusals.map(|inner| nested(Severity::Unsupported, inner));
             (None, refusals.collect())
+        }
+        Err(error) => {
+            let refusal = Finding {
+                fix: "name a client's properties file".to_owned(),
+                ..about_file(Severity::Unsupported, error.to_string())
+            };
+            (None, vec![refusal])
         }
     }
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use kraftd_common::Failure;
 use kraftd_core::controller::Settings;
 use kraftd_core::controller::safeguards::{SafeguardPolicy, SickBrokerAction};
 use kraftd_core::image::{Broker, Image, ScanPosition};
@@ -102,7 +103,7 @@ pub async fn try_file(
     image: &Image,
     offset: Offset,
     cluster_id: &str,
-) -> Result<Vec<Standing>, String> {
+) -> Result<Vec<Standing>, Failure> {
     if let Some(client) = &logins.brokers {
         client.start().await?;
     }

@@ -150,8 +150,9 @@ impl Values {
             return;
         }
         let read = self.provided.read_tls();
-        if let (Err(reason), false) = (&read, self.is_failing) {
-            let reason = OneLine(reason);
+        if let (Err(finding), false) = (&read, self.is_failing) {
+            let reason = finding.to_string();
+            let reason = OneLine(&reason);
             tracing::warn!("Cannot read the certificates again, so the old ones stay: {reason}");
         }
         self.is_failing = read.map(|values| self.provided = values).is_err();
@@ -206,10 +207,10 @@ impl Watched {
                 tracing::info!("Reloaded the certificates of listener {listener} ({subject})");
                 self.warned = Urgency::None;
             }
-            Err(reason) => tracing::warn!(
+            Err(error) => tracing::warn!(
                 "Cannot use the changed certificates of listener {listener}, so it keeps the old \
                  ones: {}",
-                OneLine(&provided.hide_in(&reason))
+                OneLine(&provided.hide_in(&error.to_string()))
             ),
         }
     }

@@ -5,6 +5,7 @@
 
 use std::path::Path;
 
+use anyhow::bail;
 use kraftd_core::raft::RecoveryOptions;
 use kraftd_core::types::time::iso_time;
 use kraftd_core::types::{Epoch, Now, Offset, Timestamp, quote};
@@ -29,7 +30,7 @@ pub(super) fn apply(
     options: &mut RecoveryOptions,
     written: Timestamp,
     now: Now,
-) -> Result<(), String> {
+) -> anyhow::Result<()> {
     if let Some(text) = variable(ACCEPT_LOST_LOG).filter(|it| !it.starts_with(DAMAGE)) {
         options.accepted_log = parse_position(&text);
         // Only a node that runs can report the right value.
@@ -59,28 +60,29 @@ fn parse_position(text: &str) -> Option<(Epoch, Offset)> {
 }
 
 /// A directory with a record from after the restore has recovered, or has recorded its loss.
-fn is_restored(text: &str, written: Timestamp, now: Timestamp) -> Result<bool, String> {
+fn is_restored(text: &str, written: Timestamp, now: Timestamp) -> anyhow::Result<bool> {
     let problem = match text.parse().map(jiff::Timestamp::as_millisecond) {
         Ok(ms) if ms < written.0 => return Ok(false),
         Ok(ms) if ms <= now.0.saturating_add(AHEAD_MS_MAX) => return Ok(true),
         Ok(_) => "is in the future",
         Err(_) => "is no time with a zone",
     };
-    let (text, now) = (quote(text), iso_time(now));
-    Err(format!(
-        "{RESTORED}={text} {problem}: set the time of the restore, such as {now}"
-    ))
+
+    let text = quote(text);
+    let now = iso_time(now);
+    bail!("{RESTORED}={text} {problem}: set the time of the restore, such as {now}")
 }
 
 /// Checks that the operator accepts the damage for which the partition's directory was refused.
 ///
 /// # Errors
 /// The refusal, with the value that accepts the damage if `--accept-lost-log` would.
-pub(super) fn check_damage_accepted(fault: StorageFault, dir: &Path) -> Result<(), String> {
-    let sentence = fault.sentence;
+pub(super) fn check_damage_accepted(fault: StorageFault, dir: &Path) -> anyhow::Result<()> {
     if !fault.offers_loss {
-        return Err(sentence);
+        return Err(fault.into());
     }
+
+    let sentence = fault.sentence;
     // A refused start changes no segment, and a repair or a new record changes one.
     let files = dir.read_dir().into_iter().flatten().flatten();
     let segments = files.filter(|it| it.path().extension().is_some_and(|it| it == "log"));
@@ -91,9 +93,9 @@ pub(super) fn check_damage_accepted(fault: StorageFault, dir: &Path) -> Result<(
     let value = format!("{DAMAGE}{checksum:08x}");
     match variable(ACCEPT_LOST_LOG) {
         Some(given) if given == value => Ok(()),
-        _ => Err(format!(
+        _ => bail!(
             "{sentence} The environment variable {ACCEPT_LOST_LOG}={value} replaces the option."
-        )),
+        ),
     }
 }
 

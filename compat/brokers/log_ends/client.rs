@@ -4,7 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use kafka_protocol::messages::MetadataRequest;
-use kraftd::runtime::{ClientConfig, ClientOptions};
+use kraftd::runtime::{Client, ClientConfig, ClientOptions};
+use kraftd_shell::config::client::{BootstrapAddresses, PeerKind};
 use kraftd_core::types::log_end::{LogEnds, QueriedPartition};
 use kraftd_core::types::{NodeId, PartitionId};
 use kraftd_shell::config::HostPort;
@@ -25,10 +26,14 @@ pub(super) fn with_client<T>(
     let address = format!("localhost:{port}");
     let options = ClientOptions {
         file,
-        servers: Some(&address),
+        servers: Some(BootstrapAddresses {
+            text: &address,
+            peers: PeerKind::Brokers,
+            origin: None,
+        }),
         ..ClientOptions::default()
     };
-    let client = ClientConfig::read(&options).and_then(ClientConfig::load);
+    let client = ClientConfig::read(&options).and_then(Client::load);
     let mut client = client.expect("a valid file");
     client.settings.request_timeout = TIMEOUT;
     let runtime = tokio::runtime::Builder::new_current_thread()

@@ -1,29 +1,38 @@
 //! The files of a profile. A mistake is refused by its line and its key, without a secret.
 
+use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 use kraftd_diagnosis::acceptance::{self, Acceptance};
-use kraftd_shell::config::{self, Line, keys};
+use kraftd_shell::config::client::{BootstrapAddresses, ClientConfigError, PeerKind};
+use kraftd_shell::config::{self, Finding, InvalidConfig, Line, PropertyOrigin, keys};
 use regex::Regex;
 
 use crate::observer::metadata::tree::distance;
-use crate::runtime::{ClientConfig, ClientOptions};
+use crate::runtime::{Client, ClientConfig, ClientOptions};
 
 /// The kind of node that a file is for.
 #[derive(Clone, Copy)]
 pub(super) struct Role {
     pub(super) file: &'static str,
     pub(super) key: &'static str,
+    /// The flag that gives the value of `key` to `profile save`.
+    pub(super) flag: &'static str,
+    pub(super) peers: PeerKind,
 }
 
 pub(super) const CONTROLLERS: Role = Role {
     file: "controllers.properties",
     key: "bootstrap.controllers",
+    flag: "--bootstrap-controller",
+    peers: PeerKind::Controllers,
 };
 pub(super) const BROKERS: Role = Role {
     file: "brokers.properties",
     key: "bootstrap.servers",
+    flag: "--bootstrap-server",
+    peers: PeerKind::Brokers,
 };
 
 /// A checked file of a profile.
@@ -77,32 +86,80 @@ pub(super) fn is_public(key: &str) -> bool {
     PUBLIC.iter().any(|end| key.ends_with(end))
 }
 
-pub(super) fn read(file: PathBuf, role: Role) -> Result<Side, String> {
-    let lines = config::read_lines(&file)?;
-    let at = |line: &Line, what: &str| format!("{}, line {}: {what}", file.display(), line.number);
-    if let Some(text) = lines
-        .iter()
-        .find_map(|line| Some(at(line, &mistake(line, role)?)))
-    {
-        return Err(text);
+/// What is wrong in a file of a profile.
+#[derive(Debug)]
+struct Mistake {
+    /// `None` for a property that is missing.
+    line: Option<usize>,
+    message: String,
+}
+
+/// The mistakes in a file of a profile. It is displayed as a line for each.
+#[derive(Debug)]
+struct InvalidProfile {
+    file: PathBuf,
+    mistakes: Vec<Mistake>,
+}
+
+impl fmt::Display for InvalidProfile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let file = self.file.display();
+        let lines = self.mistakes.iter().map(|Mistake { line, message }| match line {
+            Some(line) => format!("{file}, line {line}: {message}"),
+            None => format!("{file}: {message}"),
+        });
+        f.write_str(&Vec::from_iter(lines).join("\n"))
     }
+}
+
+impl std::error::Error for InvalidProfile {}
+
+impl Mistake {
+    fn of(finding: &Finding) -> Self {
+        let line = match finding.origin.as_deref() {
+            Some(PropertyOrigin::File { line, .. }) => *line,
+            _ => None,
+        };
+        let message = finding.message();
+        Self { line, message }
+    }
+}
+
+/// Reads and checks `file`. Errors call it `name`: the draft of a profile has the same lines as the
+/// file from which it was copied.
+pub(super) fn read(file: PathBuf, name: &Path, role: Role) -> anyhow::Result<Side> {
+    let refuse = |mistakes| InvalidProfile {
+        file: name.to_path_buf(),
+        mistakes,
+    };
+    let lines = config::read_lines(&file).map_err(|error| error.named(name))?;
+    // Only the first one counts: the lines after it can be the rest of a broken secret.
+    let first = lines.iter().find_map(|line| {
+        let message = mistake(line, role)?;
+        let line = Some(line.number);
+        Some(Mistake { line, message })
+    });
+    if let Some(first) = first {
+        return Err(refuse(vec![first]).into());
+    }
+
     let servers = config::read_texts(Some(&file), &[]).ok();
     let servers = servers.and_then(|(mut texts, _)| texts.remove(role.key));
     let servers = servers.map(|text| text.trim().to_owned());
-    try_settings(&file, &lines, servers.as_deref()).map_err(|error| {
-        let error = error.replace("--bootstrap-controller ", &format!("{}=", role.key));
-        let place = |what: &str| {
-            let named = lines
-                .iter()
-                .rev()
-                .filter_map(|line| Some((what.find(&line.key)?, line)));
-            let missing = || format!("{}: {what}", file.display());
-            named
-                .min_by_key(|(position, _)| *position)
-                .map_or_else(missing, |(_, line)| at(line, what))
-        };
-        Vec::from_iter(error.lines().map(place)).join("\n")
+    try_client(&file, &lines, role, servers.as_deref()).map_err(|error| {
+        refuse(match error {
+            ClientConfigError::Invalid(InvalidConfig(findings)) => {
+                let refusals = findings.iter().filter(|finding| finding.refuses());
+                refusals.map(Mistake::of).collect()
+            }
+            // The only other cause is an empty list of addresses.
+            _ => vec![Mistake {
+                line: (lines.iter().rfind(|line| line.key == role.key)).map(|line| line.number),
+                message: format!("{} has no address; write it as host:port,host:port", role.key),
+            }],
+        })
     })?;
+
     let rules = lines.into_iter().filter(|line| line.key == acceptance::KEY);
     let ignore = rules
         .map(|line| line.value)
@@ -114,20 +171,29 @@ pub(super) fn read(file: PathBuf, role: Role) -> Result<Side, String> {
     })
 }
 
-fn try_settings(file: &Path, lines: &[Line], servers: Option<&str>) -> Result<(), String> {
+fn try_client(
+    file: &Path,
+    lines: &[Line],
+    role: Role,
+    servers: Option<&str>,
+) -> Result<(), ClientConfigError> {
     let config = ClientConfig::read(&ClientOptions {
         file: Some(file),
-        servers: Some(servers.unwrap_or("localhost:9093")),
+        servers: Some(BootstrapAddresses {
+            // One of the two files of a profile may have only credentials.
+            text: servers.unwrap_or("localhost:9093"),
+            peers: role.peers,
+            origin: None,
+        }),
         ..ClientOptions::default()
     })?;
+
     // The check of a keytab needs variables that only a command sets.
-    match lines
-        .iter()
-        .any(|line| line.value.contains("Krb5LoginModule"))
-    {
-        true => Ok(()),
-        false => config.load().map(drop),
+    let uses_kerberos = |line: &Line| line.value.contains("Krb5LoginModule");
+    if lines.iter().any(uses_kerberos) {
+        return config.check(Vec::new()).map(drop);
     }
+    Client::load(config).map(drop)
 }
 
 fn mistake(line: &Line, role: Role) -> Option<String> {
@@ -157,7 +223,7 @@ fn mistake(line: &Line, role: Role) -> Option<String> {
                 role.key
             )
         }
-        _ if key == acceptance::KEY => line.value.parse::<Acceptance>().err()?.text,
+        _ if key == acceptance::KEY => line.value.parse::<Acceptance>().err()?.to_string(),
         _ if key == "process.roles" => format!("{key} is a key of a node; use a client's file"),
         _ if is_path && !path.is_empty() && !path.starts_with(['/', '$']) => {
             format!("{key} is relative; write an absolute path, which works from any directory")

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File};
-use std::io::{self, Write as _};
+use std::io::Write as _;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use anyhow::{Context as _, bail};
 use clap::{ArgGroup, Args, Subcommand};
-use kraftd_common::Failure;
-use kraftd_shell::config;
+use kraftd_shell::config::client::BootstrapAddresses;
+use kraftd_shell::config::{self, PropertyOrigin};
 
 use super::check::{BROKERS, CONTROLLERS, Role, Side};
 use super::{CURRENT, Profile, Profiles};
@@ -76,7 +77,7 @@ struct SaveArgs {
     ignore: IgnoreArgs,
 }
 
-pub(in crate::cli) fn run(args: &ProfileArgs) -> Result<ExitCode, Failure> {
+pub(in crate::cli) fn run(args: &ProfileArgs) -> anyhow::Result<ExitCode> {
     let profiles = Profiles::locate(|name| std::env::var_os(name));
     for name in VARIABLES {
         if std::env::var_os(name).is_some_and(|value| !value.is_empty()) {
@@ -103,8 +104,8 @@ pub(in crate::cli) fn run(args: &ProfileArgs) -> Result<ExitCode, Failure> {
         Some(Action::Use { name }) => profiles.read(name).map(|_| name)?,
     };
     let (file, dir) = (profiles.folder()?.join(CURRENT), profiles.path(name)?);
-    fs::write(&file, format!("{name}\n")).map_err(|error| failed(&file, &error))?;
-    Ok(report::print(|out| {
+    fs::write(&file, format!("{name}\n")).with_context(|| cannot_write(&file))?;
+    Ok(report::print_lines(|out| {
         writeln!(out, "The current profile is {name}, in {}", dir.display())
     }))
 }
@@ -122,11 +123,11 @@ fn rules(profiles: &Profiles, name: &str) -> BTreeSet<String> {
         .collect()
 }
 
-fn failed(path: &Path, error: &io::Error) -> String {
-    format!("cannot write {}: {error}", path.display())
+fn cannot_write(path: &Path) -> String {
+    format!("cannot write {}", path.display())
 }
 
-fn list(profiles: &Profiles) -> Result<ExitCode, Failure> {
+fn list(profiles: &Profiles) -> anyhow::Result<ExitCode> {
     let (mut text, mut code) = (String::new(), ExitCode::SUCCESS);
     for name in profiles.names() {
         let mark = if profiles.current().as_ref() == Some(&name) {
@@ -155,7 +156,7 @@ fn list(profiles: &Profiles) -> Result<ExitCode, Failure> {
         }
         text += &format!(
             "{mark} {name}: {}\n",
-            one_line(&what.unwrap_or_else(|error| error))
+            one_line(&what.unwrap_or_else(|error| format!("{error:#}")))
         );
     }
     if text.is_empty() {
@@ -167,10 +168,10 @@ fn list(profiles: &Profiles) -> Result<ExitCode, Failure> {
     Ok(report::print_found(code, text.as_bytes()))
 }
 
-fn show(profiles: &Profiles, name: Option<String>) -> Result<ExitCode, Failure> {
+fn show(profiles: &Profiles, name: Option<String>) -> anyhow::Result<ExitCode> {
     let name = name
         .or_else(|| profiles.current())
-        .ok_or("no profile is current: name one")?;
+        .context("no profile is current: name one")?;
     let (profile, mut text) = (profiles.read(&name)?, String::new());
     for side in profile.controllers.iter().chain(&profile.brokers) {
         text += &format!("# {}\n", side.file.display());
@@ -189,36 +190,33 @@ fn show(profiles: &Profiles, name: Option<String>) -> Result<ExitCode, Failure> 
 }
 
 /// Deletes nothing if the folder has other files, such as a key store.
-fn delete(profiles: &Profiles, name: &str) -> Result<ExitCode, Failure> {
+fn delete(profiles: &Profiles, name: &str) -> anyhow::Result<ExitCode> {
     let dir = profiles.existing(name)?;
-    let cannot = |error: io::Error| format!("cannot delete {}: {error}", dir.display());
-    let mut files = fs::read_dir(&dir).map_err(cannot)?.flatten();
+    let cannot = || format!("cannot delete {}", dir.display());
+    let mut files = fs::read_dir(&dir).with_context(cannot)?.flatten();
     if let Some(other) = files.find(|file| {
         [CONTROLLERS, BROKERS]
             .iter()
             .all(|role| file.file_name() != role.file)
     }) {
-        return Err(format!(
-            "{} is no file of the profile: move it away first",
-            other.path().display()
-        )
-        .into());
+        let path = other.path();
+        bail!("{} is no file of the profile: move it away first", path.display());
     }
-    fs::remove_dir_all(&dir).map_err(cannot)?;
+    fs::remove_dir_all(&dir).with_context(cannot)?;
     if profiles.current().as_deref() == Some(name) {
-        fs::remove_file(profiles.folder()?.join(CURRENT)).map_err(cannot)?;
+        fs::remove_file(profiles.folder()?.join(CURRENT)).with_context(cannot)?;
     }
-    Ok(report::print(|out| {
+    Ok(report::print_lines(|out| {
         writeln!(out, "Deleted the profile {name}")
     }))
 }
 
 /// The old profile stays unless the new one is valid.
-fn save(profiles: &Profiles, args: &SaveArgs) -> Result<(), String> {
+fn save(profiles: &Profiles, args: &SaveArgs) -> anyhow::Result<()> {
     let (folder, dir) = (profiles.folder()?, profiles.path(&args.name)?);
     let private = |path| DirBuilder::new().recursive(true).mode(0o700).create(path);
-    private(folder).map_err(|error| failed(folder, &error))?;
-    let draft = tempfile::tempdir_in(folder).map_err(|error| failed(folder, &error))?;
+    private(folder).with_context(|| cannot_write(folder))?;
+    let draft = tempfile::tempdir_in(folder).with_context(|| cannot_write(folder))?;
     let shared = args.command_config.as_deref();
     let has_controllers = args.bootstrap_controller.is_some() || args.broker_config.is_some();
     let sides = [
@@ -247,12 +245,12 @@ fn save(profiles: &Profiles, args: &SaveArgs) -> Result<(), String> {
             .open(&file);
         let written =
             created.and_then(|mut new| new.write_all(&bytes).and_then(|()| new.sync_all()));
-        written.map_err(|error| failed(&file, &error))?;
-        let name = source.map_or_else(|| role.file.into(), Path::to_string_lossy);
-        let copy = file.to_string_lossy().into_owned();
-        super::check::read(file, *role).map_err(|error| error.replace(&copy, &name))?;
+        written.with_context(|| cannot_write(&file))?;
+
+        let name = source.unwrap_or_else(|| Path::new(role.file));
+        super::check::read(file, name, *role)?;
     }
-    private(&dir).map_err(|error| failed(&dir, &error))?;
+    private(&dir).with_context(|| cannot_write(&dir))?;
     for (role, is_wanted, ..) in sides {
         let file = dir.join(role.file);
         match is_wanted {
@@ -260,13 +258,13 @@ fn save(profiles: &Profiles, args: &SaveArgs) -> Result<(), String> {
             false if file.exists() => fs::remove_file(&file),
             false => Ok(()),
         }
-        .map_err(|error| failed(&file, &error))?;
+        .with_context(|| cannot_write(&file))?;
     }
     Ok(())
 }
 
 /// The lines of `source` keep their numbers. Kafka's tools refuse both kinds of address at once.
-fn content(role: Role, source: Option<&Path>, servers: Option<&str>) -> Result<Vec<u8>, String> {
+fn content(role: Role, source: Option<&Path>, servers: Option<&str>) -> anyhow::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if let Some(source) = source {
         let is_address = |key: &str| [CONTROLLERS.key, BROKERS.key].contains(&key);
@@ -279,7 +277,17 @@ fn content(role: Role, source: Option<&Path>, servers: Option<&str>) -> Result<V
             .chars()
             .all(|letter| letter == ' ' || letter.is_ascii_graphic() && letter != '\\')
         {
-            return Err("write the addresses as HOST:PORT,HOST:PORT".to_owned());
+            bail!("write the addresses as HOST:PORT,HOST:PORT");
+        }
+        // In the draft, an invalid address would seem to be a line of `source`. But only the draft
+        // can resolve the variable of a config provider.
+        if !servers.contains("${") {
+            let addresses = BootstrapAddresses {
+                text: servers,
+                peers: role.peers,
+                origin: Some(PropertyOrigin::Flag(role.flag)),
+            };
+            addresses.parse()?;
         }
         bytes.extend(format!("{}={servers}\n", role.key).bytes());
     }

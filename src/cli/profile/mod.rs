@@ -8,6 +8,7 @@ use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use anyhow::{Context as _, bail};
 use kraftd_core::types::quote;
 
 pub(super) use self::check::Side;
@@ -23,11 +24,12 @@ pub(super) struct Profile {
 }
 
 impl Profile {
-    fn read(dir: &Path) -> Result<Self, String> {
+    fn read(dir: &Path) -> anyhow::Result<Self> {
         let side = |role: Role| {
             let file = dir.join(role.file);
             let exists = file.symlink_metadata().is_ok();
-            exists.then(|| check::read(file, role)).transpose()
+            let read = || check::read(file.clone(), &file, role);
+            exists.then(read).transpose()
         };
         let (controllers, brokers) = (side(CONTROLLERS)?, side(BROKERS)?);
         if controllers
@@ -35,14 +37,14 @@ impl Profile {
             .chain(&brokers)
             .all(|side| side.servers.is_none())
         {
-            return Err(format!(
+            bail!(
                 "{} names no cluster: it needs {} in {}, or {} in {}",
                 dir.display(),
                 CONTROLLERS.key,
                 CONTROLLERS.file,
                 BROKERS.key,
                 BROKERS.file
-            ));
+            );
         }
         Ok(Self {
             controllers,
@@ -65,22 +67,22 @@ impl Profiles {
         Self(path(FOLDER_VARIABLE).or_else(|| Some(settings?.join("kraftd"))))
     }
 
-    fn folder(&self) -> Result<&Path, String> {
+    fn folder(&self) -> anyhow::Result<&Path> {
         let missing = || format!("profiles need a folder: set HOME or {FOLDER_VARIABLE}");
-        self.0.as_deref().ok_or_else(missing)
+        self.0.as_deref().with_context(missing)
     }
 
-    fn path(&self, name: &str) -> Result<PathBuf, String> {
+    fn path(&self, name: &str) -> anyhow::Result<PathBuf> {
         let is_valid = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
         if name.is_empty()
             || name.starts_with(['.', '-'])
             || name == CURRENT
             || !name.chars().all(is_valid)
         {
-            return Err(format!(
+            bail!(
                 "'{}' cannot name a profile: use letters, digits, '.', '_' and '-'",
                 quote(name)
-            ));
+            );
         }
         Ok(self.folder()?.join(name))
     }
@@ -98,17 +100,17 @@ impl Profiles {
         Some(text.trim_start_matches('\u{feff}').trim().to_owned()).filter(|name| !name.is_empty())
     }
 
-    pub(super) fn read(&self, name: &str) -> Result<Profile, String> {
+    pub(super) fn read(&self, name: &str) -> anyhow::Result<Profile> {
         Profile::read(&self.existing(name)?)
     }
 
-    fn existing(&self, name: &str) -> Result<PathBuf, String> {
+    fn existing(&self, name: &str) -> anyhow::Result<PathBuf> {
         let dir = self.path(name)?;
         if !dir.is_dir() {
             let folder = self.folder()?.display();
-            return Err(format!(
+            bail!(
                 "{folder} has no profile {name}: `kraftd profile` lists all"
-            ));
+            );
         }
         Ok(dir)
     }

@@ -1,4 +1,5 @@
-//! Builds a [`Config`] of values that passed all checks.
+//! Builds a [`Config`]. The values need not have passed the checks: the keystores of a refused
+//! config are checked too. So a number out of range becomes 0 here, and never a panic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -17,7 +18,8 @@ pub(crate) fn config(values: &Values, facts: Facts) -> Config {
     let names = values.list("controller.listener.names").unwrap_or_default();
     let log_dirs = log_dirs(values);
     let metadata_log_dir = values.text("metadata.log.dir").map(PathBuf::from);
-    let node_id = NodeId(int(values, "node.id"));
+    let node_id = values.number_of("node.id").and_then(|id| id.try_into().ok());
+    let node_id = node_id.map_or(NodeId::NONE, NodeId);
     let listeners = facts.listeners.iter();
     Config {
         node_id,
@@ -72,26 +74,21 @@ fn log_dirs(values: &Values) -> Vec<PathBuf> {
     dirs
 }
 
-/// The number of an INT key.
-fn int(values: &Values, key: &str) -> i32 {
-    i32::try_from(values.number(key)).expect("INT keys are read as 32-bit numbers")
-}
-
 /// The number of an INT key whose rule allows no negative one.
 fn unsigned(values: &Values, key: &str) -> u32 {
-    u32::try_from(values.number(key)).expect("the key's rule starts at 0 or above")
+    u32::try_from(values.number(key)).unwrap_or(0)
 }
 
 /// The number of a LONG key whose rule allows no negative one.
 fn long(values: &Values, key: &str) -> u64 {
-    u64::try_from(values.number(key)).expect("the key's rule starts at 0 or above")
+    u64::try_from(values.number(key)).unwrap_or(0)
 }
 
 fn endpoint(written: &ParsedEndpoint) -> Endpoint {
     Endpoint {
         name: written.name.clone(),
         host: written.host.clone(),
-        port: u16::try_from(written.port).expect("the checks allow ports from 0 to 65535"),
+        port: u16::try_from(written.port).unwrap_or(0),
         protocol: written.protocol,
     }
 }

@@ -50,6 +50,7 @@ impl<'a> Review<'a> {
         let mut review = Self {
             purpose,
             values,
+            listener_names: values.list(CONTROLLER_NAMES).unwrap_or_default(),
             findings,
             facts: Facts::default(),
         };
@@ -76,8 +77,42 @@ impl<'a> Review<'a> {
         review.facts
     }
 
+    /// Runs the checks of the configs that a client has in common with a controller. The client
+    /// connects to `listener_names`, and may have properties with their prefixes.
+    pub(crate) fn run_for_client(
+        values: &'a Values,
+        listener_names: &'a [String],
+        findings: &'a mut Vec<Finding>,
+    ) {
+        let mut review = Self {
+            purpose: Purpose::Start,
+            values,
+            listener_names,
+            findings,
+            facts: Facts::default(),
+        };
+        review.authorizer();
+        review.broker_client();
+        review.useful_numbers();
+        review.limits();
+
+        // The configs of TLS and SASL are checked when the client loads them. Until then only their
+        // names and types count, as on a listener that uses neither.
+        let prefixes = listener_names.iter().map(|name| ParsedEndpoint {
+            name: name.clone(),
+            host: None,
+            port: 0,
+            protocol: SecurityProtocol::Plaintext,
+        });
+        review.facts.listeners = prefixes.collect();
+        review.facts.http = listeners::http(values);
+        review.plain_keys();
+        review.prefixed_keys();
+        review.slips();
+    }
+
     fn broker_client(&mut self) {
-        let controllers = self.values.list(CONTROLLER_NAMES).unwrap_or_default();
+        let controllers = self.names();
         let (key, rule) = match self.values.text(BROKER_CLIENT_LISTENER) {
             None if self.values.is_set(BROKER_CLIENT_CONFIG) => (
                 BROKER_CLIENT_CONFIG,
@@ -98,7 +133,7 @@ impl<'a> Review<'a> {
 
     /// A controller's file need not list the brokers' listeners, but then it lists none.
     fn broker_client_listener(&mut self, name: &str) {
-        let own = self.values.list(CONTROLLER_NAMES).unwrap_or_default();
+        let own = self.names();
         let known = &self.facts.protocols;
         let is_of_brokers =
             |listed: &String| !own.iter().any(|mine| mine.eq_ignore_ascii_case(listed));
@@ -149,12 +184,12 @@ impl<'a> Review<'a> {
         let entries = self.values.list(VOTERS).unwrap_or_default();
         match voters::parse(entries) {
             Ok(voters) => self.facts.voters = voters,
-            Err(rule) => self.error(VOTERS, &rule, "write it as id@host:port,id@host:port"),
+            Err(error) => self.refuse(VOTERS, &error, "write it as id@host:port,id@host:port"),
         }
         let servers = self.values.list(SERVERS).unwrap_or_default();
         match voters::parse_servers(servers) {
             Ok(servers) => self.facts.servers = servers,
-            Err(rule) => self.error(SERVERS, &rule, "write it as host:port,host:port"),
+            Err(error) => self.refuse(SERVERS, &error, "write it as host:port,host:port"),
         }
         if self.findings.len() > before || self.facts.roles.is_empty() {
             return;
@@ -264,9 +299,9 @@ impl<'a> Review<'a> {
     fn endpoints(&mut self) -> bool {
         match listeners::protocol_map(self.values) {
             Ok(map) => self.facts.protocols = map,
-            Err(rule) => {
+            Err(error) => {
                 let fix = "write it as NAME:PROTOCOL,NAME:PROTOCOL";
-                self.error(PROTOCOL_MAP, &rule, fix);
+                self.refuse(PROTOCOL_MAP, &error, fix);
                 return false;
             }
         }
@@ -276,8 +311,8 @@ impl<'a> Review<'a> {
         let before = self.findings.len();
         self.facts.listeners = self.parse_endpoints(LISTENERS);
         self.facts.advertised = self.parse_endpoints(ADVERTISED);
-        if let Err(rule) = listeners::distinct_ports(&self.facts.listeners) {
-            self.error(LISTENERS, &rule, "give each listener its own port");
+        if let Err(error) = listeners::distinct_ports(&self.facts.listeners) {
+            self.refuse(LISTENERS, &error, "give each listener its own port");
         }
         self.findings.len() == before
     }
@@ -286,13 +321,13 @@ impl<'a> Review<'a> {
         let entries = self.values.list(key).unwrap_or_default();
         let list = match listeners::endpoints(entries, &self.facts.protocols) {
             Ok(list) => list,
-            Err(rule) => {
-                self.error(key, &rule, "correct the listener or the map");
+            Err(error) => {
+                self.refuse(key, &error, "correct the listener or the map");
                 return Vec::new();
             }
         };
-        if let Err(rule) = listeners::distinct_names(&list) {
-            self.error(key, &rule, "give each listener its own name");
+        if let Err(error) = listeners::distinct_names(&list) {
+            self.refuse(key, &error, "give each listener its own name");
         }
         if let Some(endpoint) = list.iter().find(|it| u16::try_from(it.port).is_err()) {
             let rule = format!("has port {}, ports are from 0 to 65535", endpoint.port);

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use kraftd_core::types::quote;
 
-use super::finding::{Finding, Severity};
+use super::finding::{Finding, FindingKind, Severity};
 use super::jvm::Options;
 use super::model::Exporter;
 use super::properties;
@@ -73,7 +73,9 @@ pub(super) fn find(
             } else {
                 Severity::Warning
             },
+            kind: FindingKind::Jvm,
             key: exporter.origin.to_owned(),
+            origin: None,
             value: None,
             rule: format!("its address {} {rule}", quote(&exporter.address)),
             fix,
@@ -102,7 +104,9 @@ fn remote_jmx(jvm: &Options, is_java: bool) -> Option<Finding> {
         } else {
             Severity::Note
         },
+        kind: FindingKind::Jvm,
         key: format!("-D{JMX_PORT}"),
+        origin: None,
         value: Some(port.to_owned()),
         rule: "stays closed, because kraftd has no JMX, so monitoring that reads it gets nothing"
             .to_owned(),

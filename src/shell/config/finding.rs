@@ -1,10 +1,13 @@
-//! The result of a check: key, value, the rule that it breaks and how to fix it.
+//! The result of a check: the property, its origin, the kind of problem, the rule that the property
+//! breaks and how to fix it. The text and the JSON of a finding are views of these fields.
 
 use std::fmt;
 use std::path::Path;
 
 use kraftd_core::keys::{self as keys, Kind};
 use kraftd_core::types::quote;
+
+use super::origin::{PropertyOrigin, PropertyOrigins};
 
 /// What a [`Finding`] means for the start of the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,6 +23,31 @@ pub enum Severity {
     Error,
 }
 
+/// What a [`Finding`] is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FindingKind {
+    /// The properties file itself is unreadable or malformed.
+    File,
+    /// The property is not set, and has no default or an unsuitable one.
+    Missing,
+    /// The value is invalid, unsupported, risky or without effect.
+    Value,
+    /// No config has this name.
+    Unknown,
+    /// Only brokers, plugins or the Java controller need these valid configs.
+    Unused,
+    /// A config provider, or one of its variables.
+    Provider,
+    /// A keystore, a truststore or another config of TLS.
+    Tls,
+    /// A JAAS entry or another config of SASL.
+    Authentication,
+    /// The content of a log directory.
+    Directory,
+    /// An option or a plugin of the JVM that kraftd replaces.
+    Jvm,
+}
+
 /// The rule of a warning about an unknown key.
 pub(super) const UNREAD: &str = "nothing reads it";
 
@@ -33,14 +61,19 @@ pub(super) const RENAME: &str = "correct the name, or keep it only if a plugin r
 pub struct Finding {
     /// What it means for the start.
     pub severity: Severity,
+    pub kind: FindingKind,
     /// The key, as written in the file (with its listener prefix) and [`quote`]d; the file's path
     /// where the text itself is malformed.
     pub key: String,
+    /// Where the property is set; `None` if it is not. Checks leave it empty, and
+    /// [`PropertyOrigins::locate`] fills it in.
+    pub origin: Option<Box<PropertyOrigin>>,
     /// The value as written, `None` when the key is not set. Secrets are already masked.
     pub value: Option<String>,
     /// The rule, as the rest of a sentence or a sentence without its full stop.
     pub rule: String,
-    /// What the operator can do, in the imperative and without a full stop.
+    /// What the operator can do, in the imperative and without a full stop. Empty if the rule
+    /// says it all.
     pub fix: String,
 }
 
@@ -54,15 +87,73 @@ impl Finding {
     /// Whether it is about an unknown key, which may be meant for one that is missing.
     #[must_use]
     pub fn is_unread(&self) -> bool {
-        self.rule == UNREAD && !self.refuses()
+        self.kind == FindingKind::Unknown && !self.refuses()
     }
 
     /// Whether it is about the syntax of `file`, and so may be the cause of other findings.
     #[must_use]
     pub fn is_about(&self, file: &Path) -> bool {
-        self.key == file.display().to_string()
+        let Some(PropertyOrigin::File { path, .. }) = self.origin.as_deref() else {
+            return false;
+        };
+        self.kind == FindingKind::File && path == file
+    }
+
+    /// `key=value: rule`, with the value quoted. A flag that takes only the value stands for the
+    /// key, which its user has never seen.
+    #[must_use]
+    pub fn problem(&self) -> String {
+        let Self { key, rule, .. } = self;
+        match (self.origin.as_deref(), &self.value) {
+            (Some(PropertyOrigin::Flag(flag)), Some(value)) => {
+                format!("{flag} {}: {rule}", quote(value))
+            }
+            (Some(PropertyOrigin::Flag(flag)), None) => format!("{flag}: {rule}"),
+            (_, Some(value)) => format!("{key}={}: {rule}", quote(value)),
+            (_, None) => format!("{key}: {rule}"),
+        }
+    }
+
+    /// The problem and its fix, for a caller that shows the origin itself.
+    #[must_use]
+    pub fn message(&self) -> String {
+        if self.fix.is_empty() {
+            return self.problem();
+        }
+        format!("{}; {}", self.problem(), self.fix)
     }
 }
+
+impl PropertyOrigins {
+    /// Gives each finding without an origin that of its property.
+    pub fn locate(&self, findings: &mut [Finding]) {
+        for finding in findings {
+            if finding.origin.is_none() {
+                finding.origin = self.get(&finding.key).cloned().map(Box::new);
+            }
+        }
+    }
+}
+
+/// Adds the findings of a later stage, such as that of the keystores. Those about a property that
+/// is refused already would only be a consequence.
+pub fn add_further(findings: &mut Vec<Finding>, mut further: Vec<Finding>) {
+    further.retain(|new| !findings.iter().any(|old| old.refuses() && old.key == new.key));
+    findings.append(&mut further);
+}
+
+/// The findings of a config with at least one refusal. It is displayed as a line for each refusal.
+#[derive(Clone, Debug)]
+pub struct InvalidConfig(pub Vec<Finding>);
+
+impl fmt::Display for InvalidConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let refusals = self.0.iter().filter(|finding| finding.refuses());
+        f.write_str(&Vec::from_iter(refusals.map(Finding::to_string)).join("\n"))
+    }
+}
+
+impl std::error::Error for InvalidConfig {}
 
 /// The value that a finding shows: a mask for passwords, and nothing for unknown keys, which may be
 /// misspelled passwords or secrets of a plugin.
@@ -74,16 +165,20 @@ pub(crate) fn shown_value(key: &str, written: &str) -> Option<String> {
     }
 }
 
-/// One line: `key=value: rule; fix`, with the value quoted.
+/// One line: `key=value: rule; fix (from ORIGIN)`.
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { key, rule, fix, .. } = self;
-        match &self.value {
-            Some(value) => write!(f, "{key}={}: {rule}; {fix}", quote(value)),
-            None => write!(f, "{key}: {rule}; {fix}"),
+        f.write_str(&self.message())?;
+        match self.origin.as_deref() {
+            // The message begins with the flag, or with the file.
+            None | Some(PropertyOrigin::Flag(_)) => Ok(()),
+            Some(_) if self.kind == FindingKind::File => Ok(()),
+            Some(origin) => write!(f, " (from {origin})"),
         }
     }
 }
+
+impl std::error::Error for Finding {}
 
 /// What kraftd does with a config.
 pub(super) enum Usage {
@@ -93,4 +188,6 @@ pub(super) enum Usage {
     Unused,
     /// The severity, the rule and the fix of a finding.
     Problem(Severity, &'static str, &'static str),
+    /// The same for a name that no config has.
+    Unknown(Severity, &'static str, &'static str),
 }

@@ -4,7 +4,7 @@
 use kraftd_core::keys::split_list;
 use kraftd_core::types::quote;
 
-use super::finding::{Finding, Severity};
+use super::finding::{Finding, FindingKind, Severity};
 use super::pairs::Pairs;
 
 /// Lists in which Kafka 3.9 allows empty entries, as after a trailing comma (KIP-1161).
@@ -46,7 +46,9 @@ pub(super) fn drop_empty_values(pairs: &mut Pairs) -> Vec<Finding> {
         };
         notes.push(Finding {
             severity: Severity::Note,
+            kind: FindingKind::Value,
             key: quote(key),
+            origin: None,
             value,
             rule: rule.to_owned(),
             fix: "remove that before you run Kafka 4 with this file".to_owned(),

@@ -1,10 +1,9 @@
 //! Checks of numbers, sockets and directories.
 
 use kraftd_core::keys::{self as keys, BLOCKS_ALL, Harm, Key, Value};
-use kraftd_core::types::quote;
 
 use super::finding::Severity::{self, Error, Unsupported, Warning};
-use super::listeners::csv_map;
+use super::listeners::{ListError, csv_map};
 use super::model::Role;
 use super::review::Review;
 use super::voters::is_host;
@@ -24,7 +23,7 @@ impl Review<'_> {
         self.broker_limits();
     }
 
-    fn useful_numbers(&mut self) {
+    pub(super) fn useful_numbers(&mut self) {
         for key in keys::all() {
             let problem = self
                 .values
@@ -80,7 +79,7 @@ impl Review<'_> {
     fn connections_per_ip(&mut self) {
         let max = self.values.number(PER_IP);
         match overrides(self.values.text(OVERRIDES).unwrap_or_default()) {
-            Err(rule) => self.error(OVERRIDES, &rule, "write it as host:count,host:count"),
+            Err(error) => self.refuse(OVERRIDES, &error, "write it as host:count,host:count"),
             Ok(overrides) if blocks_all(u32::try_from(max).unwrap_or(0), &overrides) => {
                 let fix = format!("raise it, or allow single addresses with {OVERRIDES}");
                 self.error(PER_IP, BLOCKS_ALL, &fix);
@@ -190,19 +189,16 @@ pub(super) fn too_small(key: &Key, value: &Value) -> Option<(Severity, &'static 
 }
 
 /// Reads the connection limits of single hosts.
-pub(crate) fn overrides(text: &str) -> Result<Vec<(String, u32)>, String> {
+pub(crate) fn overrides(text: &str) -> Result<Vec<(String, u32)>, ListError> {
     let entries = csv_map(text)?.into_iter();
     let limit = |(host, count): (String, String)| {
         if !is_host(&host) {
-            return Err(format!("has \"{}\", which is not a host", quote(&host)));
+            return Err(ListError::InvalidHost { host });
         }
         match count.parse::<i32>() {
             // Java accepts a negative count and treats it like 0.
             Ok(limit) => Ok((host, u32::try_from(limit).unwrap_or(0))),
-            Err(_) => {
-                let (host, count) = (quote(&host), quote(&count));
-                Err(format!("has \"{count}\" for {host}, which is not a count"))
-            }
+            Err(_) => Err(ListError::InvalidCount { host, count }),
         }
     };
     entries.map(limit).collect()

@@ -1,8 +1,8 @@
 //! The settings of a file with their places, for messages that name a line.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use super::properties::{self, Charset};
+use super::properties::{self, Charset, Malformed, ReadError};
 
 /// One setting as it is written.
 #[derive(Clone)]
@@ -13,12 +13,40 @@ pub struct Line {
     pub value: String,
 }
 
-pub(super) fn bytes_and_lines(path: &Path) -> Result<(Vec<u8>, Vec<Line>), String> {
-    let name = path.display();
-    let bytes =
-        properties::read(path).map_err(|error| format!("{name} cannot be read: {error}"))?;
+/// Why the lines of a properties file are unknown.
+#[derive(Debug, thiserror::Error)]
+pub enum FileError {
+    #[error("{} cannot be read: {cause}", .path.display())]
+    Unreadable { path: PathBuf, cause: ReadError },
+    #[error("{}, {cause}", .path.display())]
+    Malformed { path: PathBuf, cause: Malformed },
+    #[error("{}, line {line}: remove the space after the \\", .path.display())]
+    BrokenContinuation { path: PathBuf, line: usize },
+}
+
+impl FileError {
+    /// The same error about the file `name`, of which the file that was read is a copy.
+    #[must_use]
+    pub fn named(mut self, name: &Path) -> Self {
+        let (Self::Unreadable { path, .. }
+        | Self::Malformed { path, .. }
+        | Self::BrokenContinuation { path, .. }) = &mut self;
+        name.clone_into(path);
+        self
+    }
+}
+
+pub(super) fn bytes_and_lines(path: &Path) -> Result<(Vec<u8>, Vec<Line>), FileError> {
+    let bytes = properties::read(path).map_err(|cause| FileError::Unreadable {
+        path: path.to_path_buf(),
+        cause,
+    })?;
     let lines = properties::parse_lines(&bytes, Charset::Latin1);
-    let lines = lines.map_err(|malformed| format!("{name}, {malformed}"))?;
+    let lines = lines.map_err(|cause| FileError::Malformed {
+        path: path.to_path_buf(),
+        cause,
+    })?;
+
     let lines = lines
         .into_iter()
         .map(|(number, key, value)| Line { number, key, value });
@@ -29,13 +57,13 @@ pub(super) fn bytes_and_lines(path: &Path) -> Result<(Vec<u8>, Vec<Line>), Strin
 ///
 /// # Errors
 /// The file is unreadable or malformed.
-pub fn read_lines(path: &Path) -> Result<Vec<Line>, String> {
+pub fn read_lines(path: &Path) -> Result<Vec<Line>, FileError> {
     let (bytes, lines) = bytes_and_lines(path)?;
     match properties::broken_continuation(&bytes) {
-        Some(number) => Err(format!(
-            "{}, line {number}: remove the space after the \\",
-            path.display()
-        )),
+        Some(line) => Err(FileError::BrokenContinuation {
+            path: path.to_path_buf(),
+            line,
+        }),
         None => Ok(lines),
     }
 }
@@ -44,7 +72,7 @@ pub fn read_lines(path: &Path) -> Result<Vec<Line>, String> {
 ///
 /// # Errors
 /// The file is unreadable or malformed.
-pub fn without_keys(path: &Path, is_dropped: impl Fn(&str) -> bool) -> Result<Vec<u8>, String> {
+pub fn without_keys(path: &Path, is_dropped: impl Fn(&str) -> bool) -> Result<Vec<u8>, FileError> {
     let (bytes, lines) = bytes_and_lines(path)?;
     let (mut kept, mut is_dropping) = (Vec::new(), false);
     let is_end = |first: &u8, next: &u8| *first == b'\n' || *first == b'\r' && *next != b'\n';

@@ -15,6 +15,37 @@ static LISTENER: LazyLock<Regex> = LazyLock::new(|| {
         .expect("a constant pattern that the tests compile")
 });
 
+/// Why a list of listeners, protocols or connection limits is invalid. It is displayed as the rule
+/// of a finding, after the property.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ListError {
+    #[error("has \"{}\", which has no colon", quote(.entry))]
+    NoColon { entry: String },
+    #[error("has \"{}\", which is none of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL", quote(.name))]
+    UnknownProtocol { name: String },
+    #[error("names the listener {} twice", quote(.listener))]
+    MappedTwice { listener: String },
+    #[error("has a listener without a name")]
+    Unnamed,
+    #[error("has \"{}\", which is not of the form name://host:port", quote(.entry))]
+    Malformed { entry: String },
+    #[error("has \"{}\", whose port is no number", quote(.entry))]
+    InvalidPort { entry: String },
+    #[error(
+        "has the listener {}, which listener.security.protocol.map does not have",
+        quote(.listener)
+    )]
+    Unmapped { listener: String },
+    #[error("has the listener {} twice", quote(.listener))]
+    DuplicateName { listener: String },
+    #[error("has port {port} twice, which only one IPv4 and one IPv6 address may share")]
+    DuplicatePort { port: i32 },
+    #[error("has \"{}\", which is not a host", quote(.host))]
+    InvalidHost { host: String },
+    #[error("has \"{}\" for {}, which is not a count", quote(.count), quote(.host))]
+    InvalidCount { host: String, count: String },
+}
+
 /// Listener names in capitals with their protocols.
 pub(crate) type ProtocolMap = BTreeMap<String, SecurityProtocol>;
 
@@ -42,16 +73,16 @@ pub(crate) fn protocol(name: &str) -> Option<SecurityProtocol> {
 
 /// Parses `key:value` pairs between commas. Keys may have colons. As in Java, empty entries are
 /// valid only at the end.
-pub(crate) fn csv_map(text: &str) -> Result<Vec<(String, String)>, String> {
+pub(crate) fn csv_map(text: &str) -> Result<Vec<(String, String)>, ListError> {
     let text = text.trim_end_matches([',', ' ']);
     if text.is_empty() {
         return Ok(Vec::new());
     }
     text.split(',')
         .map(|entry| {
-            let (key, value) = entry
-                .rsplit_once(':')
-                .ok_or_else(|| format!("has \"{}\", which has no colon", quote(entry.trim())))?;
+            let (key, value) = entry.rsplit_once(':').ok_or_else(|| ListError::NoColon {
+                entry: entry.trim().to_owned(),
+            })?;
             Ok((key.trim().to_owned(), value.trim().to_owned()))
         })
         .collect()
@@ -66,22 +97,17 @@ pub fn preferred(resolved: Vec<SocketAddr>) -> Option<SocketAddr> {
 
 /// The protocol of each listener name. Without `listener.security.protocol.map`, controller
 /// listeners are PLAINTEXT, unless a listener has the name of a secure protocol (KIP-631).
-pub(crate) fn protocol_map(values: &Values) -> Result<ProtocolMap, String> {
+pub(crate) fn protocol_map(values: &Values) -> Result<ProtocolMap, ListError> {
     const KEY: &str = "listener.security.protocol.map";
     let mut map = ProtocolMap::new();
     let written: BTreeMap<_, _> = csv_map(values.text(KEY).unwrap_or_default())?
         .into_iter()
         .collect();
     for (name, value) in written {
-        let protocol = protocol(&value).ok_or_else(|| {
-            format!(
-                "has \"{}\", which is none of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL",
-                quote(&value)
-            )
-        })?;
-        if map.insert(normal(&name)?, protocol).is_some() {
-            let name = quote(&name.to_uppercase());
-            return Err(format!("names the listener {name} twice"));
+        let protocol = protocol(&value).ok_or(ListError::UnknownProtocol { name: value })?;
+        let listener = normal(&name)?;
+        if map.insert(listener.clone(), protocol).is_some() {
+            return Err(ListError::MappedTwice { listener });
         }
     }
     if values.is_set(KEY) {
@@ -106,9 +132,9 @@ pub(crate) fn protocol_map(values: &Values) -> Result<ProtocolMap, String> {
 }
 
 /// A listener's name in capitals, as Java compares it.
-pub(crate) fn normal(name: &str) -> Result<String, String> {
+pub(crate) fn normal(name: &str) -> Result<String, ListError> {
     if name.trim().is_empty() {
-        return Err("has a listener without a name".to_owned());
+        return Err(ListError::Unnamed);
     }
     Ok(name.to_uppercase())
 }
@@ -122,25 +148,24 @@ pub(crate) fn is_well_formed(entry: &str) -> bool {
 pub(crate) fn endpoints(
     entries: &[String],
     map: &ProtocolMap,
-) -> Result<Vec<ParsedEndpoint>, String> {
+) -> Result<Vec<ParsedEndpoint>, ListError> {
     entries.iter().map(|entry| endpoint(entry, map)).collect()
 }
 
-fn endpoint(entry: &str, map: &ProtocolMap) -> Result<ParsedEndpoint, String> {
-    let malformed = |what: &str| format!("has \"{}\", {what}", quote(entry));
-    let groups = LISTENER
-        .captures(entry)
-        .ok_or_else(|| malformed("which is not of the form name://host:port"))?;
+fn endpoint(entry: &str, map: &ProtocolMap) -> Result<ParsedEndpoint, ListError> {
+    let Some(groups) = LISTENER.captures(entry) else {
+        let entry = entry.to_owned();
+        return Err(ListError::Malformed { entry });
+    };
     let name = normal(&groups[1])?;
-    let port = groups[3]
-        .parse()
-        .map_err(|_| malformed("whose port is no number"))?;
-    let protocol = *map.get(&name).ok_or_else(|| {
-        format!(
-            "has the listener {}, which listener.security.protocol.map does not have",
-            quote(&name)
-        )
-    })?;
+    let Ok(port) = groups[3].parse() else {
+        let entry = entry.to_owned();
+        return Err(ListError::InvalidPort { entry });
+    };
+    let Some(&protocol) = map.get(&name) else {
+        return Err(ListError::Unmapped { listener: name });
+    };
+
     Ok(ParsedEndpoint {
         name,
         host: Some(groups[2].to_owned()).filter(|host| !host.is_empty()),
@@ -164,20 +189,21 @@ pub(crate) fn http(values: &Values) -> Option<ParsedEndpoint> {
 }
 
 /// Rejects a name that two endpoints have.
-pub(crate) fn distinct_names(endpoints: &[ParsedEndpoint]) -> Result<(), String> {
+pub(crate) fn distinct_names(endpoints: &[ParsedEndpoint]) -> Result<(), ListError> {
     for (index, endpoint) in endpoints.iter().enumerate() {
         if endpoints[..index]
             .iter()
             .any(|before| before.name == endpoint.name)
         {
-            return Err(format!("has the listener {} twice", quote(&endpoint.name)));
+            let listener = endpoint.name.clone();
+            return Err(ListError::DuplicateName { listener });
         }
     }
     Ok(())
 }
 
 /// Rejects a port that two endpoints have, except for one IPv4 and one IPv6 address.
-pub(crate) fn distinct_ports(endpoints: &[ParsedEndpoint]) -> Result<(), String> {
+pub(crate) fn distinct_ports(endpoints: &[ParsedEndpoint]) -> Result<(), ListError> {
     let mut by_port: BTreeMap<i32, Vec<&ParsedEndpoint>> = BTreeMap::new();
     for endpoint in endpoints.iter().filter(|endpoint| endpoint.port != 0) {
         by_port.entry(endpoint.port).or_default().push(endpoint);
@@ -191,9 +217,7 @@ pub(crate) fn distinct_ports(endpoints: &[ParsedEndpoint]) -> Result<(), String>
             _ => false,
         };
         if !fine {
-            return Err(format!(
-                "has port {port} twice, which only one IPv4 and one IPv6 address may share"
-            ));
+            return Err(ListError::DuplicatePort { port });
         }
     }
     Ok(())

@@ -5,14 +5,15 @@
 //! would silently change what the operator configured. An unknown key is a warning. Valid keys
 //! that only brokers read make one note, because brokers and controllers often share a file.
 //!
-//! Steps: `properties` reads pairs, `pairs` applies the overrides, `providers` replaces `${...}`,
+//! Steps: `source` reads the properties with their origins, `providers` replaces `${...}`,
 //! `values` reads each key by the table in [`keys`], `checks` and the files beside it compare
-//! several keys, `build` fills the [`Config`].
+//! several keys, `build` fills the [`Config`]. [`client`] has the config of a client.
 
 pub mod access;
 mod authorizer;
 mod build;
 mod checks;
+pub mod client;
 pub mod exporter;
 mod exposure;
 mod finding;
@@ -26,6 +27,7 @@ mod listeners;
 pub mod log4j;
 mod model;
 pub mod moved;
+mod origin;
 pub mod own_host;
 mod pairs;
 mod policies;
@@ -37,6 +39,7 @@ pub(crate) mod report;
 mod review;
 mod scope;
 mod slips;
+mod source;
 mod unknown;
 mod unused;
 mod values;
@@ -46,22 +49,23 @@ pub mod yaml;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-pub use finding::{Finding, Severity};
+pub use finding::{Finding, FindingKind, InvalidConfig, Severity, add_further};
 pub use kraftd_core::keys;
 pub(crate) use limits::{blocks_all, overrides as per_ip_overrides};
-pub use lines::{Line, read_lines, without_keys};
-pub use listeners::preferred;
+pub use lines::{FileError, Line, read_lines, without_keys};
+pub use listeners::{ListError, preferred};
 pub use model::{
     Authorizer, Config, Endpoint, Exporter, HostPort, Listener, MetadataLog, Quorum, Role, Secret,
     SecurityProtocol, Snapshots, Sockets,
 };
-use properties::Charset;
-pub use properties::{read_text, unescape};
+pub use origin::{Override, PropertyOrigin, PropertyOrigins};
+pub use properties::{Malformed, ReadError, SyntaxError, read_text, unescape};
 pub use provided::Provided;
 use providers::Environment;
 pub use review::Purpose;
 pub use scope::Scope;
 pub use slips::DIRECTORY_KEYS;
+use source::Source;
 
 /// A configuration without a refusing finding.
 #[derive(Debug)]
@@ -72,6 +76,48 @@ pub struct Loaded {
     pub warnings: Vec<Finding>,
     /// Findings of [`Severity::Note`].
     pub notes: Vec<Finding>,
+}
+
+/// The result of the checks of the properties, which further checks can add to.
+#[derive(Debug)]
+pub struct Reviewed {
+    /// Invalid values have their defaults in it. `None` if the file is unreadable or a broker's.
+    pub config: Option<Config>,
+    /// In the order of the checks.
+    pub findings: Vec<Finding>,
+    origins: PropertyOrigins,
+}
+
+impl Reviewed {
+    fn refused(finding: Finding, origins: PropertyOrigins) -> Self {
+        Self {
+            config: None,
+            findings: vec![finding],
+            origins,
+        }
+    }
+
+    /// Gives each finding its origin.
+    ///
+    /// # Errors
+    ///
+    /// All findings, warnings included, when at least one of them refuses.
+    pub fn finish(self) -> Result<Loaded, Vec<Finding>> {
+        let mut findings = self.findings;
+        self.origins.locate(&mut findings);
+
+        let is_refused = findings.iter().any(Finding::refuses);
+        let (Some(config), false) = (self.config, is_refused) else {
+            return Err(findings);
+        };
+        let is_note = |finding: &Finding| finding.severity == Severity::Note;
+        let (notes, warnings) = findings.into_iter().partition(is_note);
+        Ok(Loaded {
+            config,
+            warnings,
+            notes,
+        })
+    }
 }
 
 /// Reads the file at `path` with `overrides` (each `key=value`) over it, to run a controller.
@@ -93,19 +139,28 @@ pub fn load_for(
     path: &Path,
     overrides: &[String],
 ) -> Result<Loaded, Vec<Finding>> {
-    let (file, warning) = read_file(path)?;
-    let mut loaded = assemble(purpose, file, overrides, Environment::of_process());
-    let findings = match &mut loaded {
-        Ok(loaded) => &mut loaded.warnings,
-        Err(findings) => findings,
+    review(purpose, path, &Override::parse(overrides, None)).finish()
+}
+
+/// Checks the properties of the file at `path`, with `overrides` over it.
+#[must_use]
+pub fn review(purpose: Purpose, path: &Path, overrides: &[Override]) -> Reviewed {
+    let mut source = match Source::read(Some(path), overrides) {
+        Ok(source) => source,
+        Err(finding) => return Reviewed::refused(finding, PropertyOrigins::default()),
     };
-    if let Some(warning) = warning {
+    let broken_line = source.broken_line.take();
+    let mut reviewed = review_source(purpose, source, Environment::of_process());
+
+    if let Some(warning) = broken_line {
         // An unknown key may be the rest of the broken value, such as a password.
-        let is_known = |it: &Finding| it.value.is_some() || keys::find_prefixed(&it.key).is_some();
-        findings.retain(|it| it.refuses() || is_known(it));
-        findings.insert(0, warning);
+        reviewed.findings.retain(|finding| {
+            let is_known = finding.value.is_some() || keys::find_prefixed(&finding.key).is_some();
+            is_known || finding.severity != Severity::Warning
+        });
+        reviewed.findings.insert(0, warning);
     }
-    loaded
+    reviewed
 }
 
 /// The texts of any properties file, also of a client or a broker, with `overrides` and providers
@@ -118,14 +173,17 @@ pub fn read_texts(
     path: Option<&Path>,
     overrides: &[String],
 ) -> Result<(BTreeMap<String, String>, Provided), Vec<Finding>> {
-    let (file, _) = path.map(read_file).transpose()?.unwrap_or_default();
-    let (mut pairs, _) = pairs::merge(file, properties::overrides(overrides));
-    let findings = providers::resolve(&mut pairs, Environment::of_process());
+    let source = Source::read(path, &Override::parse(overrides, None));
+    let mut source = source.map_err(|finding| vec![finding])?;
+    let mut findings = providers::resolve(&mut source.pairs, Environment::of_process());
     if findings.iter().any(Finding::refuses) {
+        source.origins.locate(&mut findings);
         return Err(findings);
     }
-    let provided = Provided::of(&pairs);
-    let texts = pairs.into_iter().map(|(key, it)| (key, it.text));
+
+    let provided = Provided::of(&source.pairs);
+    let texts = source.pairs.into_iter();
+    let texts = texts.map(|(key, entry)| (key, entry.text));
     Ok((texts.collect(), provided))
 }
 
@@ -147,10 +205,9 @@ pub fn of_texts(texts: BTreeMap<String, String>) -> Result<Loaded, Vec<Finding>>
 ///
 /// # Errors
 /// Why the file cannot be read.
-pub fn read_roles(path: &Path, overrides: &[String]) -> Result<Vec<String>, String> {
+pub fn read_roles(path: &Path, overrides: &[String]) -> Result<Vec<String>, Finding> {
     const ROLES: &str = "process.roles";
-    let (file, _) = read_file(path).map_err(|findings| findings[0].rule.clone())?;
-    let (mut pairs, _) = pairs::merge(file, properties::overrides(overrides));
+    let mut pairs = Source::read(Some(path), &Override::parse(overrides, None))?.pairs;
     pairs.retain(|key, _| key == ROLES || key.starts_with(providers::PROVIDERS));
     providers::resolve(&mut pairs, Environment::of_process());
     Ok(pairs
@@ -158,49 +215,24 @@ pub fn read_roles(path: &Path, overrides: &[String]) -> Result<Vec<String>, Stri
         .map_or_else(Vec::new, |it| keys::split_list(&it.text)))
 }
 
-/// The keys and values of a file, in its order.
-type FilePairs = Vec<(String, String)>;
-
-/// The pairs of a file, and a warning about a line that does not continue as it seems to.
-fn read_file(path: &Path) -> Result<(FilePairs, Option<Finding>), Vec<Finding>> {
-    let finding = |severity, rule, fix: &str| Finding {
-        severity,
-        key: path.display().to_string(),
-        value: None,
-        rule,
-        fix: fix.to_owned(),
-    };
-    let refuse = |rule| {
-        vec![finding(
-            Severity::Error,
-            rule,
-            "name a readable properties file",
-        )]
-    };
-    let bytes = properties::read(path)
-        .map_err(|error| refuse(format!("the configuration cannot be read: {error}")))?;
-    let pairs = properties::parse(&bytes, Charset::Latin1);
-    let pairs = pairs.map_err(|malformed| refuse(malformed.to_string()))?;
-    let warning = properties::broken_continuation(&bytes).map(|line| {
-        let rule = format!("line {line} has a space after its \\, so the value ends there");
-        let fix = "remove the space to continue the line, or both to end it";
-        finding(Severity::Warning, rule, fix)
-    });
-    Ok((pairs, warning))
-}
-
-/// Reads the pairs of a file.
+/// Checks keys and values in the order of a file.
 fn assemble(
     purpose: Purpose,
-    file: FilePairs,
+    file: Vec<(String, String)>,
     overrides: &[String],
     environment: Environment<'_>,
 ) -> Result<Loaded, Vec<Finding>> {
-    let (values, mut findings) = read_values(file, overrides, environment);
+    review_source(purpose, Source::of_pairs(file, overrides), environment).finish()
+}
+
+fn review_source(purpose: Purpose, mut source: Source, environment: Environment<'_>) -> Reviewed {
+    let origins = std::mem::take(&mut source.origins);
+    let (values, mut findings) = read_values(source, environment);
     if let (Purpose::Start, Some(finding)) = (purpose, checks::broker_file(&values)) {
         // Other findings would hide that this is the wrong file.
-        return Err(vec![finding]);
+        return Reviewed::refused(finding, origins);
     }
+
     let mut unused_names = values.review_names(&mut findings);
     let mut facts = review::Review::run(purpose, &values, &mut findings);
     unused_names.append(&mut facts.unused);
@@ -216,32 +248,27 @@ fn assemble(
             }
         }
     }
-    if findings.iter().any(Finding::refuses) {
-        return Err(findings);
+
+    let config = Config {
+        jaas_file: jaas::File::read(jvm::options()),
+        exporter,
+        ..build::config(&values, facts)
+    };
+    Reviewed {
+        config: Some(config),
+        findings,
+        origins,
     }
-    let is_note = |finding: &Finding| finding.severity == Severity::Note;
-    let (notes, warnings) = findings.into_iter().partition(is_note);
-    Ok(Loaded {
-        config: Config {
-            jaas_file: jaas::File::read(jvm::options()),
-            exporter,
-            ..build::config(&values, facts)
-        },
-        warnings,
-        notes,
-    })
 }
 
-fn read_values(
-    file: FilePairs,
-    overrides: &[String],
-    environment: Environment<'_>,
-) -> (values::Values, Vec<Finding>) {
-    let (mut pairs, twice) = pairs::merge(file, properties::overrides(overrides));
+fn read_values(source: Source, environment: Environment<'_>) -> (values::Values, Vec<Finding>) {
+    let mut pairs = source.pairs;
     let mut findings = providers::resolve(&mut pairs, environment);
     findings.extend(kafka_3::drop_empty_values(&mut pairs));
     let values = values::Values::read(pairs, &mut findings);
-    for key in twice {
+    values.check_required(&mut findings);
+
+    for key in source.duplicates {
         let rule = "is set more than once, the last value counts";
         let fix = "remove the other lines";
         findings.push(values.finding(Severity::Warning, &key, rule, fix));

@@ -13,6 +13,17 @@ pub(crate) struct Entry {
     pub(crate) is_unresolved: bool,
 }
 
+impl Entry {
+    /// A text that no provider has changed.
+    pub(crate) fn of(text: &str) -> Self {
+        Self {
+            written: text.to_owned(),
+            text: text.to_owned(),
+            is_unresolved: false,
+        }
+    }
+}
+
 /// Texts by key.
 pub(crate) type Pairs = BTreeMap<String, Entry>;
 
@@ -22,22 +33,17 @@ pub(crate) fn merge(
     file: Vec<(String, String)>,
     overrides: Vec<(String, String)>,
 ) -> (Pairs, Vec<String>) {
-    let entry = |value: String| Entry {
-        text: value.clone(),
-        written: value,
-        is_unresolved: false,
-    };
     let mut pairs = Pairs::new();
     let mut twice = Vec::new();
     for (key, value) in file {
-        let new = entry(value);
+        let new = Entry::of(&value);
         let old = pairs.insert(key.clone(), new.clone());
         if old.is_some_and(|old| old != new) && !twice.contains(&key) {
             twice.push(key);
         }
     }
     let overrides = overrides.into_iter();
-    pairs.extend(overrides.map(|(key, value)| (key, entry(value))));
+    pairs.extend(overrides.map(|(key, value)| (key, Entry::of(&value))));
     (pairs, twice)
 }
 

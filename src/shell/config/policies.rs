@@ -40,8 +40,8 @@ pub(crate) fn create_topic(values: &Values, findings: &mut Vec<Finding>) -> Crea
         let rule = format!("must not be above {REPLICATION_MAX}, which is {max}");
         error(REPLICATION_MIN, &rule);
     }
-    if let Some(Err(rule)) = rules.name_pattern.as_deref().map(whole) {
-        error(NAME_PATTERN, &rule);
+    if let Some(Err(invalid)) = rules.name_pattern.as_deref().map(whole) {
+        error(NAME_PATTERN, &invalid.to_string());
     }
     rules
 }
@@ -61,15 +61,19 @@ pub(crate) fn alter_config(values: &Values, findings: &mut Vec<Finding>) -> Alte
             continue;
         };
         let is_text = |key: &keys::Key| !key.kind.is_number();
-        let range = match find(&rules.resources, key) {
-            Some(known) if is_text(known) => Err("refers to a non-numeric key".to_owned()),
-            _ => Range::parse(text.trim()),
-        };
-        match range {
+        if find(&rules.resources, key).is_some_and(is_text) {
+            let rule = "refers to a non-numeric key";
+            findings.push(values.finding(Severity::Error, name, rule, FIX));
+            continue;
+        }
+        match Range::parse(text.trim()) {
             Ok(range) => drop(rules.ranges.insert(key.to_owned(), range)),
-            Err(rule) => findings.push(values.finding(Severity::Error, name, &rule, FIX)),
+            Err(error) => {
+                findings.push(values.finding(Severity::Error, name, &error.to_string(), FIX));
+            }
         }
     }
+
     let allowed = rules.allowed_keys.iter().flatten();
     let both: Vec<&String> = allowed
         .filter(|key| rules.denied_keys.contains(*key))

@@ -5,7 +5,7 @@ use kraftd_core::keys::{self as keys, Key, Kind, LISTENER_PREFIX, Reach, Reader,
 use kraftd_core::types::quote;
 
 use super::finding::Severity::{self, Error, Unsupported, Warning};
-use super::finding::{RENAME, SHARED, UNREAD, Usage};
+use super::finding::{Finding, FindingKind, RENAME, SHARED, UNREAD, Usage};
 use super::limits::too_small;
 use super::listeners::ParsedEndpoint;
 use super::model::SecurityProtocol;
@@ -15,8 +15,13 @@ use super::values::{correction, is_default, usage};
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const CONTROLLERS_MECHANISM: &str = "sasl.mechanism.controller.protocol";
 
-/// Severity, rule and fix: a finding without its key.
-type Problem = (Severity, String, String);
+/// A finding without its key.
+struct Problem {
+    severity: Severity,
+    kind: FindingKind,
+    rule: String,
+    fix: String,
+}
 
 /// `listener.name.LISTENER.[MECHANISM.]KEY`, for a listener that exists.
 struct Prefixed<'a> {
@@ -26,7 +31,12 @@ struct Prefixed<'a> {
 }
 
 fn problem(severity: Severity, rule: impl Into<String>, fix: impl Into<String>) -> Option<Problem> {
-    Some((severity, rule.into(), fix.into()))
+    Some(Problem {
+        severity,
+        kind: FindingKind::Value,
+        rule: rule.into(),
+        fix: fix.into(),
+    })
 }
 
 /// What a key needs that none of these protocols has.
@@ -99,10 +109,18 @@ impl Review<'_> {
             } else {
                 plugin(key, value)
             };
-            if let Some((severity, rule, fix)) = found {
-                self.find(severity, key.name, &rule, &fix);
+            if let Some(problem) = found {
+                self.report(key.name, &problem);
             }
         }
+    }
+
+    fn report(&mut self, key: &str, problem: &Problem) {
+        let Problem { rule, fix, .. } = problem;
+        self.findings.push(Finding {
+            kind: problem.kind,
+            ..self.values.finding(problem.severity, key, rule, fix)
+        });
     }
 
     /// Checks keys with the prefix of a listener.
@@ -113,13 +131,12 @@ impl Review<'_> {
             };
             if self.is_for_broker_listener(name, rest, text) {
                 self.facts.unused.push(name.to_owned());
-            } else if let Some((severity, rule, fix)) = self.check_prefixed(rest, text) {
+            } else if let Some(mut problem) = self.check_prefixed(rest, text) {
                 // Java reads these keys when it opens its listeners, so `format` accepts them.
-                let severity = match self.purpose {
-                    Purpose::Start => severity,
-                    Purpose::Storage => Warning,
-                };
-                self.find(severity, name, &rule, &fix);
+                if self.purpose == Purpose::Storage {
+                    problem.severity = Warning;
+                }
+                self.report(name, &problem);
             }
         }
     }
@@ -159,11 +176,13 @@ impl Review<'_> {
             (None, None) => (None, None),
         };
         let Some(key) = key else {
-            let severity = match base.contains("kraftd.") {
-                true => Unsupported,
-                false => Warning,
-            };
-            return problem(severity, UNREAD, "correct the name or remove it");
+            let is_specific = base.contains("kraftd.");
+            return Some(Problem {
+                severity: if is_specific { Unsupported } else { Warning },
+                kind: FindingKind::Unknown,
+                rule: UNREAD.to_owned(),
+                fix: "correct the name or remove it".to_owned(),
+            });
         };
         let Ok(value) = key.read(text) else {
             let rule = format!("must be {}", key.valid_values());
@@ -178,7 +197,7 @@ impl Review<'_> {
             .or_else(|| self.without_effect(&prefixed, &value))
             .or_else(|| match usage(key, Some(&value)) {
                 Usage::Problem(severity, rule, fix) => problem(severity, rule, fix),
-                Usage::Fine | Usage::Unused => None,
+                Usage::Fine | Usage::Unused | Usage::Unknown(..) => None,
             })
             .or_else(|| plugin(key, &value))
     }

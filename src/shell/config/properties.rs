@@ -7,10 +7,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;
-use std::io::Read as _;
+use std::io::{self, Read as _};
 use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use java_properties::{LineContent, PropertiesIter};
 
@@ -24,20 +24,44 @@ pub(crate) enum Charset {
     Utf8,
 }
 
+/// Why a file cannot be read. The message leaves the path to the caller.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum ReadError {
+    #[error("{}", super::access::describe(.path, .cause))]
+    Io { path: PathBuf, cause: Arc<io::Error> },
+    #[error("it is larger than {FILE_BYTES_MAX} bytes")]
+    TooLarge,
+    #[error("{0}")]
+    Encoding(SyntaxError),
+}
+
+/// Why bytes are not in the format of a properties file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SyntaxError {
+    #[error("the file is in UTF-16, which Kafka cannot read either: save it as UTF-8")]
+    Utf16,
+    #[error("byte {position} is not UTF-8")]
+    NotUtf8 { position: usize },
+    #[error("\\u is not followed by four hexadecimal digits of a character")]
+    InvalidEscape,
+}
+
 /// An error in a properties file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Malformed {
+pub struct Malformed {
     /// The line, from 1; `None` when the bytes are not text.
     pub(crate) line: Option<usize>,
-    pub(crate) what: String,
+    pub(crate) what: SyntaxError,
 }
+
+impl std::error::Error for Malformed {}
 
 /// `line 3: what`.
 impl fmt::Display for Malformed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.line {
             Some(line) => write!(f, "line {line}: {}", self.what),
-            None => f.write_str(&self.what),
+            None => write!(f, "{}", self.what),
         }
     }
 }
@@ -58,28 +82,28 @@ fn is_utf16(bytes: &[u8]) -> bool {
 }
 
 /// The bytes of a text without its byte order mark.
-fn unmarked(bytes: &[u8]) -> Result<&[u8], String> {
-    match is_utf16(bytes) {
-        true => {
-            Err("the file is in UTF-16, which Kafka cannot read either: save it as UTF-8".into())
-        }
-        false => Ok(bytes.strip_prefix(MARK).unwrap_or(bytes)),
+fn unmarked(bytes: &[u8]) -> Result<&[u8], SyntaxError> {
+    if is_utf16(bytes) {
+        return Err(SyntaxError::Utf16);
     }
+    Ok(bytes.strip_prefix(MARK).unwrap_or(bytes))
 }
 
 /// The text of a file in UTF-8. As in Java, invalid bytes become U+FFFD.
 ///
 /// # Errors
 /// The file cannot be read, or has more than 1 MiB.
-pub fn read_text(path: &Path) -> Result<String, String> {
-    Ok(String::from_utf8_lossy(unmarked(&read(path)?)?).into_owned())
+pub fn read_text(path: &Path) -> Result<String, ReadError> {
+    let bytes = read(path)?;
+    let text = unmarked(&bytes).map_err(ReadError::Encoding)?;
+    Ok(String::from_utf8_lossy(text).into_owned())
 }
 
 /// What `text` means as a value in a server's file, except that line ends are a part of it.
 ///
 /// # Errors
 /// The text has an invalid escape.
-pub fn unescape(text: &str) -> Result<String, String> {
+pub fn unescape(text: &str) -> Result<String, SyntaxError> {
     let (mut line, mut is_escaped) = ("key=".to_owned(), false);
     for letter in text.replace("\r\n", "\n").chars() {
         match letter {
@@ -89,7 +113,7 @@ pub fn unescape(text: &str) -> Result<String, String> {
         }
         is_escaped = letter == '\\' && !is_escaped;
     }
-    let pairs = parse(line.as_bytes(), Charset::Latin1).map_err(|it| it.what)?;
+    let pairs = parse(line.as_bytes(), Charset::Latin1).map_err(|malformed| malformed.what)?;
     Ok(pairs.into_iter().map(|(_, value)| value).collect())
 }
 
@@ -109,7 +133,9 @@ pub(super) fn parse_lines(
         Charset::Latin1 => bytes.iter().map(|&byte| char::from(byte)).collect(),
         Charset::Utf8 => String::from_utf8(bytes.to_vec()).map_err(|error| Malformed {
             line: None,
-            what: format!("byte {} is not UTF-8", error.utf8_error().valid_up_to()),
+            what: SyntaxError::NotUtf8 {
+                position: error.utf8_error().valid_up_to(),
+            },
         })?,
     };
     let text = without_comments(&text);
@@ -118,7 +144,7 @@ pub(super) fn parse_lines(
     for line in lines {
         let line = line.map_err(|error| Malformed {
             line: error.line_number(),
-            what: "\\u is not followed by four hexadecimal digits of a character".to_owned(),
+            what: SyntaxError::InvalidEscape,
         })?;
         let number = line.line_number();
         if let LineContent::KVPair(key, value) = line.consume_content() {
@@ -178,8 +204,9 @@ pub(crate) fn broken_continuation(bytes: &[u8]) -> Option<usize> {
 
 /// Reads a file of at most [`FILE_BYTES_MAX`]. A pipe, such as `<(decrypt client.properties)`, has
 /// its text only once, so later calls get the result of the first one.
-pub(crate) fn read(path: &Path) -> Result<Vec<u8>, String> {
-    static PIPES: Mutex<BTreeMap<PathBuf, Result<Vec<u8>, String>>> = Mutex::new(BTreeMap::new());
+pub(crate) fn read(path: &Path) -> Result<Vec<u8>, ReadError> {
+    type Contents = BTreeMap<PathBuf, Result<Vec<u8>, ReadError>>;
+    static PIPES: Mutex<Contents> = Mutex::new(BTreeMap::new());
     if !path.metadata().is_ok_and(|it| it.file_type().is_fifo()) {
         return read_now(path);
     }
@@ -188,15 +215,17 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, String> {
     first.or_insert_with(|| read_now(path)).clone()
 }
 
-fn read_now(path: &Path) -> Result<Vec<u8>, String> {
-    let file = File::open(path).map_err(|error| super::access::describe(path, &error))?;
+fn read_now(path: &Path) -> Result<Vec<u8>, ReadError> {
+    let failed = |cause| ReadError::Io {
+        path: path.to_path_buf(),
+        cause: Arc::new(cause),
+    };
     let mut bytes = Vec::new();
-    let mut limited = file.take(FILE_BYTES_MAX + 1);
-    limited
-        .read_to_end(&mut bytes)
-        .map_err(|error| super::access::describe(path, &error))?;
+    let mut limited = File::open(path).map_err(failed)?.take(FILE_BYTES_MAX + 1);
+    limited.read_to_end(&mut bytes).map_err(failed)?;
+
     if bytes.len() as u64 > FILE_BYTES_MAX {
-        return Err(format!("it is larger than {FILE_BYTES_MAX} bytes"));
+        return Err(ReadError::TooLarge);
     }
     Ok(bytes)
 }
@@ -283,7 +312,7 @@ mod tests {
     #[test]
     fn invalid_utf8_is_refused() {
         let error = parse(b"a=\xff", Charset::Utf8).unwrap_err();
-        assert_eq!(error.what, "byte 2 is not UTF-8");
+        assert_eq!(error.to_string(), "byte 2 is not UTF-8");
     }
 
     #[test]
@@ -307,7 +336,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("large");
         std::fs::write(&path, vec![b'#'; FILE_BYTES_MAX as usize + 1]).unwrap();
-        assert!(read(&path).unwrap_err().contains("larger than"));
+        assert!(matches!(read(&path), Err(ReadError::TooLarge)));
     }
 
     #[test]
@@ -316,7 +345,7 @@ mod tests {
             for order in [u16::to_le_bytes, u16::to_be_bytes] {
                 let bytes: Vec<u8> = text.encode_utf16().flat_map(order).collect();
                 let error = parse(&bytes, Charset::Latin1).unwrap_err();
-                assert!(error.what.contains("UTF-16"), "{error}");
+                assert_eq!(error.what, SyntaxError::Utf16);
             }
         }
     }

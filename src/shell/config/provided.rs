@@ -7,6 +7,7 @@ use kraftd_core::keys::{self as keys, Reader};
 use kraftd_core::types::OneLine;
 
 use super::finding::{Finding, shown_value};
+use super::origin::PropertyOrigin;
 use super::pairs::{Entry, Pairs};
 use super::providers::kubernetes::Kind;
 use super::providers::{Environment, PROVIDERS, resolve};
@@ -45,14 +46,17 @@ impl Provided {
     ///
     /// # Errors
     /// Why one of them has no value now.
-    pub fn read_tls(&self) -> Result<Self, String> {
+    pub fn read_tls(&self) -> Result<Self, Finding> {
         let is_tls =
             |key: &str| keys::find_prefixed(key).is_some_and(|it| it.reader == Reader::Tls);
         let mut pairs = self.0.clone();
         pairs.retain(|key, it| key.starts_with(PROVIDERS) || (is_tls(key) && !it.is_unresolved));
         let findings = resolve(&mut pairs, Environment::of_process());
-        match findings.iter().find(|it| !it.key.starts_with(PROVIDERS)) {
-            Some(finding) => Err(finding.to_string()),
+        match findings
+            .into_iter()
+            .find(|finding| !finding.key.starts_with(PROVIDERS))
+        {
+            Some(finding) => Err(finding),
             None => Ok(Self(pairs)),
         }
     }
@@ -67,7 +71,12 @@ impl Provided {
     /// Shows the variable in the place of its value: a key in the wrong setting stays secret.
     pub fn hide(&self, findings: &mut [Finding]) {
         for finding in findings {
-            if let Some(entry) = self.0.get(&finding.key) {
+            // The value of a flag or an environment variable has replaced that of the file.
+            let is_replaced = matches!(
+                finding.origin.as_deref(),
+                Some(PropertyOrigin::Flag(_) | PropertyOrigin::Variable(_))
+            );
+            if !is_replaced && let Some(entry) = self.0.get(&finding.key) {
                 finding.value = shown_value(&finding.key, &entry.written);
                 finding.rule = mask(&finding.rule, entry);
                 finding.fix = mask(&finding.fix, entry);

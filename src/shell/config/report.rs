@@ -3,7 +3,7 @@
 use kraftd_core::types::quote;
 
 use crate::config::keys::{self, Kind};
-use crate::config::{Finding, Scope, Severity};
+use crate::config::{Finding, FindingKind, Scope, Severity};
 
 /// The findings so far, and the settings that they concern.
 pub(crate) struct Report<'a> {
@@ -86,13 +86,21 @@ impl<'a> Report<'a> {
     }
 
     fn push(&mut self, severity: Severity, key: &str, is_secret: bool, rule: &str, fix: &str) {
-        let value = self.scope.set(key).map(|text| match is_secret {
-            true => "[hidden]".to_owned(),
-            false => text.0.clone(),
+        let value = self.scope.set(key).map(|text| {
+            let shown = if is_secret { "[hidden]" } else { &text.0 };
+            shown.to_owned()
         });
+        let kind = if key.starts_with("ssl.") || key.starts_with("kraftd.ssl.") {
+            FindingKind::Tls
+        } else {
+            FindingKind::Authentication
+        };
+
         self.found.push(Finding {
             severity,
+            kind,
             key: quote(&self.scope.name_of(key)),
+            origin: None,
             value,
             rule: rule.to_owned(),
             fix: fix.to_owned(),

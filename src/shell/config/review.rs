@@ -46,6 +46,8 @@ pub(crate) struct Facts {
 pub(crate) struct Review<'a> {
     pub(crate) purpose: Purpose,
     pub(crate) values: &'a Values,
+    /// The controller listeners of a node, or the listener to which a client connects.
+    pub(crate) listener_names: &'a [String],
     pub(crate) findings: &'a mut Vec<Finding>,
     pub(crate) facts: Facts,
 }
@@ -60,12 +62,17 @@ impl<'a> Review<'a> {
         self.find(Severity::Error, key, rule, fix);
     }
 
+    /// Adds an error whose rule is that of a parser.
+    pub(crate) fn refuse(&mut self, key: &str, error: &dyn std::error::Error, fix: &str) {
+        self.error(key, &error.to_string(), fix);
+    }
+
     pub(crate) fn warn(&mut self, key: &str, rule: &str, fix: &str) {
         self.find(Severity::Warning, key, rule, fix);
     }
 
-    pub(crate) fn names(&self) -> &'a [String] {
-        self.values.list(CONTROLLER_NAMES).unwrap_or_default()
+    pub(crate) const fn names(&self) -> &'a [String] {
+        self.listener_names
     }
 
     /// The listener to which brokers and other controllers connect.

@@ -2,11 +2,46 @@
 //! listener's prefix wins over the plain key.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use kraftd_core::keys::{self as keys, Value};
 
 use super::jaas::{self, Section};
 use super::model::{Config, Secret};
+
+pub(super) const CONTROLLER_MECHANISM: &str = "sasl.mechanism.controller.protocol";
+pub(super) const CLIENT_MECHANISM: &str = "sasl.mechanism";
+
+/// A node sets these configs for each mechanism. A client has one mechanism, and needs no prefix.
+const OF_MECHANISM: [&str; 3] = [
+    jaas::KEY,
+    "sasl.login.callback.handler.class",
+    "sasl.login.class",
+];
+
+/// The nodes to which a process connects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PeerKind {
+    Controllers,
+    Brokers,
+}
+
+impl fmt::Display for PeerKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Controllers => "other controllers",
+            Self::Brokers => "brokers",
+        })
+    }
+}
+
+/// What sets the config of a client apart from that of a listener.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ClientRole {
+    pub(super) peers: PeerKind,
+    /// The file names its SASL configs as Kafka's clients do, and not as a controller does.
+    pub(super) has_client_names: bool,
+}
 
 /// Looks up keys for one listener. `listener.name.NAME.MECHANISM.KEY` wins over
 /// `listener.name.NAME.KEY`, and that over `KEY`. An empty value is a value.
@@ -16,6 +51,7 @@ pub struct Scope {
     prefixes: Vec<String>,
     texts: BTreeMap<String, Secret>,
     jaas: Option<Section>,
+    client: Option<ClientRole>,
 }
 
 /// Java ignores spaces around every value, also around a password.
@@ -35,6 +71,7 @@ impl Config {
                 .map(|(key, text)| (key.clone(), trimmed(&text.0)))
                 .collect(),
             jaas: self.jaas_file.as_ref().map(|it| it.section(listener)),
+            client: None,
         }
     }
 }
@@ -48,7 +85,28 @@ impl Scope {
             prefixes: vec![String::new()],
             texts: texts.map(|(key, text)| (key, trimmed(&text))).collect(),
             jaas: None,
+            client: None,
         }
+    }
+
+    /// The same for a client of the listener.
+    pub(super) fn for_client(self, role: ClientRole) -> Self {
+        Self {
+            client: Some(role),
+            ..self
+        }
+    }
+
+    /// Whether the properties have the names of Kafka's clients, which know no listeners.
+    #[must_use]
+    pub fn is_client(&self) -> bool {
+        self.client.is_some_and(|role| role.has_client_names)
+    }
+
+    /// The nodes that get these credentials.
+    #[must_use]
+    pub fn peers(&self) -> PeerKind {
+        self.client.map_or(PeerKind::Controllers, |role| role.peers)
     }
 
     /// The same with this section of a JAAS file.
@@ -67,7 +125,7 @@ impl Scope {
     #[must_use]
     pub fn for_mechanism(&self, mechanism: &str) -> Self {
         let mut scope = self.clone();
-        let prefix = format!("{}{}.", self.prefix(), mechanism.to_lowercase());
+        let prefix = format!("{}{}.", self.prefixes[0], mechanism.to_lowercase());
         scope.prefixes.insert(0, prefix);
         scope
     }
@@ -92,10 +150,10 @@ impl Scope {
         scope
     }
 
-    /// What the keys of exactly this scope begin with.
+    /// The prefix with which a user sets a key for exactly this scope.
     #[must_use]
     pub fn prefix(&self) -> &str {
-        self.prefixes.first().map_or("", String::as_str)
+        if self.is_client() { "" } else { &self.prefixes[0] }
     }
 
     /// The name under which `key` is set, for messages; the name to set where it is not.
@@ -104,14 +162,14 @@ impl Scope {
         if let (Some(section), jaas::KEY, None) = (&self.jaas, key, self.own(key)) {
             return section.name.clone();
         }
-        let found = self.candidates(key).find(|it| self.texts.contains_key(it));
-        found.unwrap_or_else(|| format!("{}{key}", self.prefix()))
+        let found = self.candidates(key).find(|name| self.texts.contains_key(name));
+        found.unwrap_or_else(|| format!("{}{}", self.prefix(), self.written(key)))
     }
 
     /// Whether the key is set with the prefix of exactly this scope.
     #[must_use]
     pub fn own(&self, key: &str) -> Option<&Secret> {
-        self.texts.get(&format!("{}{key}", self.prefix()))
+        self.own_names(key).find_map(|name| self.texts.get(&name))
     }
 
     /// The text that is set, without defaults.
@@ -168,10 +226,28 @@ impl Scope {
         }
     }
 
+    /// The name of `key` in this kind of file.
+    fn written<'a>(&self, key: &'a str) -> &'a str {
+        if self.is_client() && key == CONTROLLER_MECHANISM {
+            CLIENT_MECHANISM
+        } else {
+            key
+        }
+    }
+
+    /// The names that set `key` for exactly this scope.
+    fn own_names(&self, key: &str) -> impl Iterator<Item = String> + use<> {
+        let key = self.written(key);
+        let needs_no_prefix = self.is_client() && OF_MECHANISM.contains(&key);
+        let prefixed = format!("{}{key}", self.prefixes[0]);
+        std::iter::once(prefixed).chain(needs_no_prefix.then(|| key.to_owned()))
+    }
+
+    /// All names of `key`, in the order in which they are tried.
     fn candidates<'a>(&'a self, key: &'a str) -> impl Iterator<Item = String> + 'a {
-        self.prefixes
-            .iter()
-            .map(move |prefix| format!("{prefix}{key}"))
+        let wider = self.prefixes[1..].iter();
+        let wider = wider.map(move |prefix| format!("{prefix}{}", self.written(key)));
+        self.own_names(key).chain(wider)
     }
 
     /// An invalid value counts as not set: the checks of the file have rejected it.
@@ -196,6 +272,7 @@ mod tests {
                 .map(|(key, text)| ((*key).to_owned(), Secret((*text).to_owned())))
                 .collect(),
             jaas: None,
+            client: None,
         }
     }
 

@@ -74,7 +74,7 @@ pub(super) fn usage(name: &str) -> Usage {
     }
     if name.starts_with("kraftd.") {
         let fix = "correct the name or remove it";
-        return Usage::Problem(Unsupported, "kraftd has no key of this name", fix);
+        return Usage::Unknown(Unsupported, "kraftd has no key of this name", fix);
     }
-    Usage::Problem(Warning, UNREAD, RENAME)
+    Usage::Unknown(Warning, UNREAD, RENAME)
 }

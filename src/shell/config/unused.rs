@@ -4,7 +4,7 @@
 use kraftd_core::keys::{self, Key, LISTENER_PREFIX, Reader, Value};
 use kraftd_core::types::quote;
 
-use super::finding::{Finding, Severity};
+use super::finding::{Finding, FindingKind, Severity};
 use super::pairs::Pairs;
 use super::unknown;
 
@@ -63,7 +63,9 @@ pub(super) fn note(mut names: Vec<String>) -> Option<Finding> {
     }
     Some(Finding {
         severity: Severity::Note,
+        kind: FindingKind::Unused,
         key,
+        origin: None,
         value: None,
         rule: "only brokers, plugins or the Java controller need these configs".to_owned(),
         fix: "they can stay".to_owned(),

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use kraftd_core::keys::{self as keys, Key, Kind, LISTENER_PREFIX, Reader, Value};
 use kraftd_core::types::quote;
 
-use super::finding::{Finding, Severity, Usage, shown_value};
+use super::finding::{Finding, FindingKind, Severity, Usage, shown_value};
 use super::pairs::Pairs;
 use super::provided::Provided;
 use super::{unknown, unused};
@@ -40,12 +40,16 @@ impl Values {
             let value = read.value_of(key, findings).or_else(|| key.default_value());
             read.values.extend(value.map(|value| (key.name, value)));
         }
+        read
+    }
+
+    /// Adds a finding for each config that a node must have, and that is not set.
+    pub(crate) fn check_required(&self, findings: &mut Vec<Finding>) {
         for (key, fix) in REQUIRED {
-            if read.text_of(key).is_none() {
-                findings.push(read.finding(Severity::Error, key, "must be set", fix));
+            if self.text_of(key).is_none() {
+                findings.push(self.finding(Severity::Error, key, "must be set", fix));
             }
         }
-        read
     }
 
     fn value_of(&self, key: &'static Key, findings: &mut Vec<Finding>) -> Option<Value> {
@@ -94,7 +98,9 @@ impl Values {
         if has_pem {
             findings.push(Finding {
                 severity: Severity::Warning,
+                kind: FindingKind::Value,
                 key: "-----BEGIN".to_owned(),
+                origin: None,
                 value: None,
                 rule: "the lines of a PEM text are read as keys of their own".to_owned(),
                 fix: "write the text on one line, with spaces in place of its line ends".to_owned(),
@@ -119,6 +125,10 @@ impl Values {
                 Usage::Problem(severity, rule, fix) => {
                     findings.push(self.finding(severity, name, rule, fix));
                 }
+                Usage::Unknown(severity, rule, fix) => findings.push(Finding {
+                    kind: FindingKind::Unknown,
+                    ..self.finding(severity, name, rule, fix)
+                }),
             }
         }
         unused_names
@@ -140,7 +150,9 @@ impl Values {
         let written = self.pairs.get(key).map(|entry| entry.written.as_str());
         Finding {
             severity,
+            kind: written.map_or(FindingKind::Missing, |_| FindingKind::Value),
             key: quote(key),
+            origin: None,
             value: written.and_then(|written| shown_value(key, written)),
             rule: rule.to_owned(),
             fix: fix.to_owned(),

@@ -17,30 +17,40 @@ static HOST_PORT: LazyLock<Regex> = LazyLock::new(|| {
         .expect("a constant pattern that the tests compile")
 });
 
+/// An invalid entry of a list of controllers. It is displayed as the rule of a finding.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AddressError {
+    #[error("has \"{}\", which is not of the form id@host:port", quote(.entry))]
+    MalformedVoter { entry: String },
+    #[error("has \"{}\", whose id is no 32-bit number", quote(.entry))]
+    InvalidId { entry: String },
+    #[error("has \"{}\", which is not of the form host:port", quote(.entry))]
+    MalformedServer { entry: String },
+}
+
 /// Parses `id@host:port` entries. As in Java, the last entry of an id counts.
-pub fn parse(entries: &[String]) -> Result<BTreeMap<NodeId, HostPort>, String> {
+pub fn parse(entries: &[String]) -> Result<BTreeMap<NodeId, HostPort>, AddressError> {
     entries.iter().map(|entry| voter(entry)).collect()
 }
 
-fn voter(entry: &str) -> Result<(NodeId, HostPort), String> {
-    let malformed = |what: &str| format!("has \"{}\", {what}", quote(entry));
-    let form = || malformed("which is not of the form id@host:port");
-    let (id, rest) = entry.split_once('@').ok_or_else(form)?;
-    let id = id
-        .parse::<i32>()
-        .map_err(|_| malformed("whose id is no 32-bit number"))?;
-    let address = host_port(rest).ok_or_else(form)?;
+fn voter(entry: &str) -> Result<(NodeId, HostPort), AddressError> {
+    let malformed = || AddressError::MalformedVoter {
+        entry: entry.to_owned(),
+    };
+    let (id, rest) = entry.split_once('@').ok_or_else(malformed)?;
+    let id = id.parse().map_err(|_| AddressError::InvalidId {
+        entry: entry.to_owned(),
+    })?;
+    let address = host_port(rest).ok_or_else(malformed)?;
     Ok((NodeId(id), address))
 }
 
 /// Parses `host:port` entries.
-pub fn parse_servers(entries: &[String]) -> Result<Vec<HostPort>, String> {
+pub fn parse_servers(entries: &[String]) -> Result<Vec<HostPort>, AddressError> {
     let server = |entry: &String| {
-        let malformed = || {
-            let entry = quote(entry);
-            format!("has \"{entry}\", which is not of the form host:port")
-        };
-        host_port(entry).ok_or_else(malformed)
+        host_port(entry).ok_or_else(|| AddressError::MalformedServer {
+            entry: entry.clone(),
+        })
     };
     entries.iter().map(server).collect()
 }

@@ -46,7 +46,8 @@ fn values_of_a_file_are_those_that_java_has() {
     let mut compared = 0;
     for case in cases.iter().filter(|case| case.is_accepted) {
         let (values, loaded) = case.with_pairs(&base, |pairs| {
-            let (values, _) = read_values(pairs.clone(), &case.overrides, ENVIRONMENT);
+            let source = Source::of_pairs(pairs.clone(), &case.overrides);
+            let (values, _) = read_values(source, ENVIRONMENT);
             let loaded = assemble(Purpose::Storage, pairs, &case.overrides, ENVIRONMENT);
             (values, loaded)
         });

@@ -6,6 +6,7 @@ mod providers;
 
 use kraftd_core::keys::Value;
 
+use super::properties::Charset;
 use super::*;
 
 /// One case of `decisions.txt`.
@@ -88,7 +89,7 @@ impl Case {
 
 const ENVIRONMENT: Environment<'_> = Environment {
     variable: &|name| (name == "KRAFTD_RECORD").then(|| "env.example".to_owned()),
-    api: &|_| Err("no test of whole files uses Kubernetes".to_owned()),
+    api: &|_| anyhow::bail!("no test of whole files uses Kubernetes"),
 };
 
 /// Files with which Java starts and kraftd does not: kraftd is no broker.

@@ -32,7 +32,7 @@ fn resolved(given: &[(&str, &str)]) -> (Pairs, Vec<Finding>) {
                 .map(|(key, text)| (key.to_owned(), text.to_owned()))
                 .into())
         }
-        _ => Err(format!("no {}", it.name)),
+        _ => Err(anyhow::anyhow!("no {}", it.name)),
     };
     let environment = Environment {
         variable: &variables,
@@ -201,5 +201,5 @@ fn settings_of_tls_are_read_again() {
         [new]
     );
     fs::remove_file(&file).unwrap();
-    assert!(provided.read_tls().unwrap_err().contains("has no value"));
+    assert!(provided.read_tls().unwrap_err().rule.contains("has no value"));
 }

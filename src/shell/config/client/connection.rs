@@ -1,0 +1,130 @@
+//! Reads the addresses, the security protocol and the timeouts of a client.
+
+use std::time::Duration;
+
+use kraftd_core::types::quote;
+
+use super::properties::{
+    BOOTSTRAP_CONTROLLERS, BOOTSTRAP_SERVERS, PROTOCOL, QUORUM_SERVERS, VOTERS, entries, text,
+};
+use crate::config::finding::{Finding, FindingKind, Severity};
+use crate::config::model::{HostPort, SecurityProtocol};
+use crate::config::origin::PropertyOrigin;
+use crate::config::pairs::Pairs;
+use crate::config::review::{CONTROLLER_NAMES, PROTOCOL_MAP};
+use crate::config::scope::PeerKind;
+use crate::config::{listeners, voters};
+
+/// Addresses that replace those in the client config.
+#[derive(Clone, Debug)]
+pub struct BootstrapAddresses<'a> {
+    /// `HOST:PORT,HOST:PORT`
+    pub text: &'a str,
+    pub peers: PeerKind,
+    /// `None` for addresses that come from the file itself, or from a broker.
+    pub origin: Option<PropertyOrigin>,
+}
+
+impl BootstrapAddresses<'_> {
+    /// # Errors
+    /// An entry is no address.
+    pub fn parse(&self) -> Result<Vec<HostPort>, Finding> {
+        let key = match self.peers {
+            PeerKind::Controllers => BOOTSTRAP_CONTROLLERS,
+            PeerKind::Brokers => BOOTSTRAP_SERVERS,
+        };
+        parse_servers(key, self.text).map_err(|finding| Finding {
+            origin: self.origin.clone().map(Box::new),
+            ..finding
+        })
+    }
+}
+
+fn invalid(key: &str, value: Option<&str>, rule: String, fix: &str) -> Finding {
+    Finding {
+        severity: Severity::Error,
+        kind: FindingKind::Value,
+        key: key.to_owned(),
+        origin: None,
+        value: value.map(str::to_owned),
+        rule,
+        fix: fix.to_owned(),
+    }
+}
+
+fn parse_servers(key: &str, text: &str) -> Result<Vec<HostPort>, Finding> {
+    // A voter has its id before the address.
+    let addresses = entries(text).filter_map(|entry| entry.rsplit('@').next());
+    let addresses = addresses.map(|address| address.trim().to_owned());
+    let mut distinct = Vec::new();
+    for address in addresses {
+        if !distinct.contains(&address) {
+            distinct.push(address);
+        }
+    }
+
+    voters::parse_servers(&distinct).map_err(|error| {
+        let fix = "write it as host:port,host:port";
+        invalid(key, Some(text), error.to_string(), fix)
+    })
+}
+
+/// The given addresses, or else the controllers in the file; `None` if neither has an entry.
+pub(super) fn servers(
+    pairs: &Pairs,
+    given: Option<&BootstrapAddresses<'_>>,
+) -> Option<Result<Vec<HostPort>, Finding>> {
+    let has_entry = |text: &str| entries(text).next().is_some();
+    if let Some(given) = given.filter(|given| has_entry(given.text)) {
+        return Some(given.parse());
+    }
+
+    // Even an empty flag replaces the bootstrap servers of a node's file.
+    let keys = [QUORUM_SERVERS, VOTERS, BOOTSTRAP_CONTROLLERS].into_iter();
+    let mut keys = keys.skip(usize::from(given.is_some()));
+    let key = keys.find(|key| has_entry(text(pairs, key)))?;
+    Some(parse_servers(key, text(pairs, key)))
+}
+
+/// The first controller listener of a node's file, in capitals.
+pub(super) fn listener(pairs: &Pairs) -> Option<String> {
+    let first = entries(text(pairs, CONTROLLER_NAMES)).next();
+    first.map(str::to_uppercase)
+}
+
+/// The protocol of the first controller listener of a node's file, or else `security.protocol`.
+pub(super) fn protocol(pairs: &Pairs) -> Result<SecurityProtocol, Finding> {
+    let listener = entries(text(pairs, CONTROLLER_NAMES)).next();
+    let (key, name) = match listener {
+        Some(listener) => {
+            let mut map = entries(text(pairs, PROTOCOL_MAP)).filter_map(|pair| pair.split_once(':'));
+            let found = map.find(|(name, _)| name.trim().eq_ignore_ascii_case(listener));
+            (PROTOCOL_MAP, found.map(|(_, protocol)| protocol))
+        }
+        None => (PROTOCOL, entries(text(pairs, PROTOCOL)).next()),
+    };
+
+    let Some(name) = name else {
+        // The default map gives each protocol to the listener with its name.
+        let by_name = listener.and_then(listeners::protocol);
+        return Ok(by_name.unwrap_or(SecurityProtocol::Plaintext));
+    };
+    listeners::protocol(name.trim()).ok_or_else(|| {
+        let name = quote(name);
+        let rule = format!("'{name}' is not PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL");
+        invalid(key, None, rule, "")
+    })
+}
+
+pub(super) fn timeout(pairs: &Pairs, key: &str) -> Result<Option<Duration>, Finding> {
+    let Some(entry) = pairs.get(key) else {
+        return Ok(None);
+    };
+    match entry.text.trim().parse() {
+        Ok(ms @ 1..=0x7fff_ffff) => Ok(Some(Duration::from_millis(ms))),
+        _ => {
+            let fix = format!("write milliseconds from 1 to {}", i32::MAX);
+            Err(invalid(key, Some(&entry.text), "is not a time".into(), &fix))
+        }
+    }
+}

@@ -1,0 +1,344 @@
+//! The config of a process that connects to a cluster without being one of its nodes: a command,
+//! an observer, or a controller as a client of the brokers.
+//!
+//! The file is a client's properties file or a node's `server.properties`. Each property keeps the
+//! name under which the user wrote it, so a finding has that name and its origin.
+
+mod connection;
+mod names;
+mod properties;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use kraftd_common::{Failure, FailureKind};
+use kraftd_core::types::quote;
+
+pub use self::connection::BootstrapAddresses;
+pub use self::names::{ClientNames, ConfigPlace};
+pub use self::properties::API_TIMEOUT;
+use self::properties::{
+    BOOTSTRAP_CONTROLLERS, BOOTSTRAP_SERVERS, QUORUM_SERVERS, REQUEST_TIMEOUT, SELECTORS, entries,
+    text,
+};
+use super::finding::{Finding, InvalidConfig};
+use super::model::{Config, HostPort, SecurityProtocol};
+use super::origin::{Override, PropertyOrigin, PropertyOrigins};
+use super::pairs::{Entry, Pairs};
+use super::provided::Provided;
+use super::providers::{self, Environment};
+use super::review::{CONTROLLER_NAMES, Facts, Review};
+pub use super::scope::PeerKind;
+use super::scope::{CONTROLLER_MECHANISM, ClientRole, Scope};
+use super::slips::DIRECTORY_KEYS;
+use super::source::Source;
+use super::values::Values;
+use super::{authorizer, build, jaas, jvm, kafka_3};
+
+/// The key that `--http` sets.
+pub const HTTP_KEY: &str = "kraftd.http.listener";
+const ROLES: &str = "process.roles";
+
+/// The sources of a client's config.
+#[derive(Default)]
+pub struct ClientOptions<'a> {
+    /// The file of a client, a broker or a controller.
+    pub file: Option<&'a Path>,
+    pub place: ConfigPlace,
+    /// The arguments of `--override`.
+    pub overrides: &'a [String],
+    pub servers: Option<BootstrapAddresses<'a>>,
+    /// It connects to no controller, so it needs no address and no credentials.
+    pub is_offline: bool,
+    /// It waits for a broker that names the controllers.
+    pub may_wait: bool,
+    /// The value of `--http`.
+    pub http: Option<&'a str>,
+    /// The default of the HTTP listener; without one, HTTP is off.
+    pub default_http: Option<&'a str>,
+}
+
+/// Why a client cannot use its config.
+#[derive(Debug, thiserror::Error)]
+pub enum ClientConfigError {
+    #[error("{0}")]
+    Invalid(InvalidConfig),
+    #[error("no controller is known: pass --bootstrap-controller, or set {QUORUM_SERVERS}")]
+    NoController,
+    #[error(
+        "no controller is known ({BOOTSTRAP_SERVERS} names brokers): pass --bootstrap-controller, \
+         or set {BOOTSTRAP_CONTROLLERS}"
+    )]
+    OnlyBrokers,
+    #[error("no broker is known: pass --bootstrap-server with an address")]
+    NoBroker,
+    #[error("--override {} has no effect on an observer: remove it", quote(.key))]
+    UselessOverride { key: String },
+    #[error("is the file of a node")]
+    FileOfNode,
+}
+
+impl From<ClientConfigError> for Failure {
+    fn from(error: ClientConfigError) -> Self {
+        FailureKind::Invalid.with(error.to_string())
+    }
+}
+
+/// The config of a client, before its keystores and its JAAS entry are read.
+#[derive(Debug)]
+pub struct ClientConfig {
+    pub servers: Vec<HostPort>,
+    pub protocol: SecurityProtocol,
+    /// The properties of TLS and SASL.
+    pub security: Scope,
+    pub names: ClientNames,
+    pub request_timeout: Option<Duration>,
+    pub api_timeout: Option<Duration>,
+    /// The properties of a client's file that have no effect.
+    pub ignored: Vec<String>,
+    /// The log directories of the node whose file was read.
+    pub foreign_dirs: Vec<PathBuf>,
+    /// What a replica of the log needs: fetches, segments, snapshots and HTTP. It has no id, no
+    /// listener and no directory.
+    pub replica: Config,
+    /// The invalid properties, which have their defaults in the other fields.
+    refusals: Vec<Finding>,
+    origins: PropertyOrigins,
+}
+
+/// The properties after the providers have replaced their variables.
+struct Resolved {
+    pairs: Pairs,
+    origins: PropertyOrigins,
+}
+
+impl Resolved {
+    fn read(file: Option<&Path>, overrides: &[Override]) -> Result<Self, ClientConfigError> {
+        let refuse = |findings| ClientConfigError::Invalid(InvalidConfig(findings));
+        let source = Source::read(file, overrides).map_err(|finding| refuse(vec![finding]))?;
+        let Source {
+            mut pairs, origins, ..
+        } = source;
+
+        let mut findings = providers::resolve(&mut pairs, Environment::of_process());
+        if findings.iter().any(Finding::refuses) {
+            origins.locate(&mut findings);
+            return Err(refuse(findings));
+        }
+        Ok(Self { pairs, origins })
+    }
+
+    /// `--http` wins over the file, and the file over the default.
+    fn choose_http(&mut self, options: &ClientOptions<'_>, is_of_other_node: bool) {
+        let of_file = self.pairs.remove(HTTP_KEY);
+        let Some(default) = options.default_http else {
+            return;
+        };
+
+        let entry = match (options.http, of_file) {
+            (Some(address), _) => {
+                let origin = PropertyOrigin::Flag("--http");
+                self.origins.set(HTTP_KEY, Some(origin));
+                Entry::of(address)
+            }
+            (None, Some(entry)) if !is_of_other_node => entry,
+            _ => {
+                self.origins.set(HTTP_KEY, None);
+                Entry::of(default)
+            }
+        };
+        self.pairs.insert(HTTP_KEY.to_owned(), entry);
+    }
+}
+
+impl ClientConfig {
+    /// Reads the config of a command or an observer. [`Self::check`] reports invalid values, so
+    /// that one run finds them together with the errors of the keystores.
+    ///
+    /// # Errors
+    /// The file is unreadable, no address is known, or an override has no effect.
+    pub fn read(options: &ClientOptions<'_>) -> Result<Self, ClientConfigError> {
+        let overrides = Override::of_arguments(options.overrides);
+        let mut resolved = Resolved::read(options.file, &overrides)?;
+        if options.is_offline {
+            resolved
+                .pairs
+                .retain(|key, _| !SELECTORS.contains(&key.as_str()));
+        }
+
+        let peers = options.servers.as_ref().map(|given| given.peers);
+        let peers = peers.unwrap_or(PeerKind::Controllers);
+        let servers = match connection::servers(&resolved.pairs, options.servers.as_ref()) {
+            Some(servers) => servers,
+            None if options.is_offline => Ok(unused_servers()),
+            None if peers == PeerKind::Brokers => return Err(ClientConfigError::NoBroker),
+            None if resolved.pairs.contains_key(BOOTSTRAP_SERVERS) => {
+                return Err(ClientConfigError::OnlyBrokers);
+            }
+            None => return Err(ClientConfigError::NoController),
+        };
+
+        let listener = connection::listener(&resolved.pairs);
+        let listener = listener.unwrap_or_else(|| "CONTROLLER".to_owned());
+        let is_of_node = resolved.pairs.contains_key(ROLES);
+        let prefix = prefix_of(&listener);
+        let mut keys = overrides.iter().map(|property| property.key.trim());
+        if let Some(key) = keys.find(|key| !properties::may_override(key, &prefix, is_of_node)) {
+            let key = key.to_owned();
+            return Err(ClientConfigError::UselessOverride { key });
+        }
+
+        // The HTTP port in a controller's file is that controller's.
+        let is_overridden = overrides.iter().any(|property| property.key == HTTP_KEY);
+        resolved.choose_http(options, is_of_node && !is_overridden);
+        let place = options.place.clone();
+        Ok(Self::build(resolved, servers, listener, peers, place))
+    }
+
+    /// Reads the file with a controller's credentials for brokers. Their registrations have the
+    /// addresses.
+    ///
+    /// # Errors
+    /// The file is unreadable, or is that of a node.
+    pub fn for_brokers(file: &Path) -> Result<Self, ClientConfigError> {
+        let mut resolved = Resolved::read(Some(file), &[])?;
+
+        // Such a file would select the credentials that are meant for controllers.
+        let of_nodes = [ROLES, CONTROLLER_NAMES, CONTROLLER_MECHANISM];
+        if of_nodes.iter().any(|key| resolved.pairs.contains_key(*key)) {
+            return Err(ClientConfigError::FileOfNode);
+        }
+
+        resolved.pairs.remove(HTTP_KEY);
+        Ok(Self::build(
+            resolved,
+            Ok(unused_servers()),
+            "BROKER_CLIENT".to_owned(),
+            PeerKind::Brokers,
+            ConfigPlace::BrokerClientConfig,
+        ))
+    }
+
+    /// The security protocol of a file, and whether it is a node's. `None` if the file is invalid.
+    #[must_use]
+    pub fn protocol_in(file: &Path) -> Option<(SecurityProtocol, bool)> {
+        let pairs = Resolved::read(Some(file), &[]).ok()?.pairs;
+        let protocol = connection::protocol(&pairs).ok()?;
+        Some((protocol, pairs.contains_key(ROLES)))
+    }
+
+    /// `listener` selects the properties with a prefix. Log lines about certificates show it.
+    fn build(
+        Resolved { pairs, origins }: Resolved,
+        servers: Result<Vec<HostPort>, Finding>,
+        listener: String,
+        peers: PeerKind,
+        place: ConfigPlace,
+    ) -> Self {
+        let is_of_node = pairs.contains_key(ROLES);
+        let prefix = prefix_of(&listener);
+        let mut refusals = Vec::new();
+
+        let protocol = take(connection::protocol(&pairs), &mut refusals);
+        let servers = take(servers, &mut refusals).unwrap_or_default();
+        let (mut request_timeout, mut api_timeout, mut ignored) = (None, None, Vec::new());
+        if !is_of_node {
+            let mut timeout = |key| take(connection::timeout(&pairs, key), &mut refusals).flatten();
+            api_timeout = timeout(API_TIMEOUT);
+            request_timeout =
+                timeout(REQUEST_TIMEOUT).map(|limit| limit.min(api_timeout.unwrap_or(limit)));
+            ignored = properties::ignored(&pairs, &prefix);
+        }
+
+        let mut replica = read_shared(&pairs, &listener, &mut refusals);
+        replica.quorum.bootstrap_servers.clone_from(&servers);
+        if let Some(timeout) = request_timeout {
+            replica.quorum.request_timeout_ms = timeout.as_millis().try_into().unwrap_or(u32::MAX);
+        }
+        if let Some(file) = &mut replica.jaas_file {
+            file.is_for_client = !is_of_node;
+        }
+
+        let names = ClientNames {
+            place,
+            listener: connection::listener(&pairs),
+            has_controller_mechanism: pairs.contains_key(CONTROLLER_MECHANISM),
+        };
+        let role = ClientRole {
+            peers,
+            has_client_names: !names.has_controller_mechanism,
+        };
+        let dirs = DIRECTORY_KEYS.map(|key| entries(text(&pairs, key)));
+        Self {
+            servers,
+            protocol: protocol.unwrap_or(SecurityProtocol::Plaintext),
+            security: replica.scope(&listener).for_client(role),
+            names,
+            request_timeout,
+            api_timeout,
+            ignored,
+            foreign_dirs: dirs.into_iter().flatten().map(PathBuf::from).collect(),
+            replica,
+            refusals,
+            origins,
+        }
+    }
+
+    /// Adds the findings about the files that the config names, and gives all their origins.
+    /// Returns the warnings.
+    ///
+    /// # Errors
+    /// All findings, if at least one of them refuses.
+    pub fn check(&self, of_files: Vec<Finding>) -> Result<Vec<Finding>, ClientConfigError> {
+        let mut findings = self.refusals.clone();
+        super::finding::add_further(&mut findings, of_files);
+        self.replica.provided.hide(&mut findings);
+        self.origins.locate(&mut findings);
+
+        if findings.iter().any(Finding::refuses) {
+            return Err(ClientConfigError::Invalid(InvalidConfig(findings)));
+        }
+        Ok(findings)
+    }
+}
+
+/// Checks the configs that a client has in common with a controller, and adds the refusals.
+/// Warnings are left out, because they concern listeners and directories.
+fn read_shared(all: &Pairs, listener: &str, refusals: &mut Vec<Finding>) -> Config {
+    let prefix = prefix_of(listener);
+    let mut pairs = all.clone();
+    pairs.retain(|key, _| properties::is_shared(key, &prefix));
+    // With any authorizer, HTTP allows only what ACLs and super.users allow.
+    if entries(text(&pairs, authorizer::CLASS)).next().is_some() {
+        let standard = Entry::of(authorizer::STANDARD);
+        pairs.insert(authorizer::CLASS.to_owned(), standard);
+    }
+
+    let mut findings = kafka_3::drop_empty_values(&mut pairs);
+    let values = Values::read(pairs, &mut findings);
+    values.review_names(&mut findings);
+    let names = [listener.to_owned()];
+    Review::run_for_client(&values, &names, &mut findings);
+    refusals.extend(findings.into_iter().filter(Finding::refuses));
+
+    Config {
+        controller_listener_names: names.to_vec(),
+        provided: Provided::of(all),
+        jaas_file: jaas::File::read(jvm::options()),
+        ..build::config(&values, Facts::default())
+    }
+}
+
+fn take<T>(result: Result<T, Finding>, refusals: &mut Vec<Finding>) -> Option<T> {
+    result.map_err(|finding| refusals.push(finding)).ok()
+}
+
+fn prefix_of(listener: &str) -> String {
+    format!("listener.name.{}.", listener.to_lowercase())
+}
+
+/// An observer's directory records an address even if the process connects to no controller.
+fn unused_servers() -> Vec<HostPort> {
+    let host = "localhost".to_owned();
+    vec![HostPort { host, port: 9093 }]
+}

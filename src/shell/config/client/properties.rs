@@ -1,0 +1,96 @@
+//! Which properties of a file apply to a client. An id or a directory never does, since the file
+//! can be that of a running node.
+
+use kraftd_core::keys;
+use kraftd_core::types::quote;
+
+use crate::config::pairs::Pairs;
+use crate::config::review::{CONTROLLER_NAMES, PROTOCOL_MAP};
+use crate::config::scope::CLIENT_MECHANISM;
+
+pub(super) const BOOTSTRAP_CONTROLLERS: &str = "bootstrap.controllers";
+pub(super) const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
+pub(super) const QUORUM_SERVERS: &str = "controller.quorum.bootstrap.servers";
+pub(super) const VOTERS: &str = "controller.quorum.voters";
+pub(super) const PROTOCOL: &str = "security.protocol";
+/// In a node's file, this is the timeout of the node's own clients, and does not apply.
+pub(super) const REQUEST_TIMEOUT: &str = "request.timeout.ms";
+/// How long a client waits for a token or a leader.
+pub const API_TIMEOUT: &str = "default.api.timeout.ms";
+
+/// The properties that select the controllers and the security protocol.
+pub(super) const SELECTORS: [&str; 6] = [
+    BOOTSTRAP_CONTROLLERS,
+    CONTROLLER_NAMES,
+    PROTOCOL,
+    PROTOCOL_MAP,
+    QUORUM_SERVERS,
+    VOTERS,
+];
+
+/// The prefixes of the configs that a client or an observer has in common with a controller.
+const SHARED: [&str; 20] = [
+    "allow.everyone.if.no.acl.found",
+    "authorizer.class.name",
+    "controller.quorum.fetch.",
+    "controller.quorum.request.",
+    "controller.quorum.retry.",
+    "internal.metadata.",
+    "kraftd.broker.client.",
+    "kraftd.http.",
+    "kraftd.ignore",
+    keys::SICK_ACTION,
+    "kraftd.ssl.",
+    "listener.name.http.",
+    "metadata.log.max.",
+    "metadata.log.segment.",
+    "metadata.max.retention.",
+    "min.insync.replicas",
+    "sasl.",
+    "socket.connection.",
+    "ssl.",
+    "super.users",
+];
+
+/// Whether a client reads `key` as a controller does. `prefix` is that of the listener to which it
+/// connects.
+pub(super) fn is_shared(key: &str, prefix: &str) -> bool {
+    key.starts_with(prefix) || SHARED.iter().any(|start| key.starts_with(start))
+}
+
+/// Whether `--override` may set `key`.
+pub(super) fn may_override(key: &str, prefix: &str, is_of_node: bool) -> bool {
+    let is_timeout = !is_of_node && [REQUEST_TIMEOUT, API_TIMEOUT].contains(&key);
+    is_shared(key, prefix) || SELECTORS.contains(&key) || is_timeout
+}
+
+/// The properties of a client's file that have no effect.
+pub(super) fn ignored(pairs: &Pairs, prefix: &str) -> Vec<String> {
+    let applies = |key: &str| {
+        let is_known = keys::find_prefixed(key).is_some() || key == CLIENT_MECHANISM;
+        (is_shared(key, prefix) && is_known && !key.starts_with("socket."))
+            || SELECTORS.contains(&key)
+            || [REQUEST_TIMEOUT, API_TIMEOUT, BOOTSTRAP_SERVERS].contains(&key)
+            || key.starts_with("config.providers")
+    };
+    // Anything else may be a line of a broken password or private key.
+    let is_key = |key: &str| {
+        let is_valid = |letter: char| letter.is_ascii_lowercase() || letter == '.';
+        key == "retries" || (key.contains('.') && key.chars().all(is_valid))
+    };
+
+    let set = pairs.iter().filter(|(_, entry)| !entry.text.is_empty());
+    let ignored = set.filter(|(key, _)| is_key(key) && !applies(key));
+    ignored.map(|(key, _)| quote(key)).collect()
+}
+
+/// The entries of a list, without the empty ones.
+pub(super) fn entries(text: &str) -> impl Iterator<Item = &str> {
+    let all = text.split(',').map(str::trim);
+    all.filter(|entry| !entry.is_empty())
+}
+
+/// The value of `key`; empty if it is not set.
+pub(super) fn text<'a>(pairs: &'a Pairs, key: &str) -> &'a str {
+    pairs.get(key).map_or("", |entry| &entry.text)
+}
