@@ -57,11 +57,11 @@ pub(crate) fn run(bytes: &[u8]) -> bool {
     let verdict = with_unpacked(file.path(), |folder| {
         let _ = Quorum::read(folder, Offset(i64::MAX - 1));
         fsck(
-            folder,
+            folder.path,
             bytes.len().is_multiple_of(2),
             &mut |_, _| {},
             &mut io::sink(),
         )
     });
-    verdict == Ok(SOUND)
+    verdict.is_ok_and(|code| code == SOUND)
 }

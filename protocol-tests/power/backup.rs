@@ -117,7 +117,7 @@ impl Tool for Archive {
 
     fn run(&self, _: &Memory) -> Verdict {
         let packed = archive::pack(self.source.path(), Path::new(BACKUP), |_| Ok(()));
-        packed.map_err(|failure| failure.text)
+        packed.map_err(|error| format!("{error:#}"))
     }
 
     fn is_safe(&self, disk: &Memory) -> Verdict {
@@ -127,8 +127,9 @@ impl Tool for Archive {
 
     fn is_done(&self, disk: &Memory) -> Verdict {
         let _mounted = disk.mount();
-        let read = |dir: &Path| Ok(fs::read(dir.join("member")).unwrap_or_default());
-        let member = archive::with_unpacked(Path::new(BACKUP), read);
+        let member = archive::with_unpacked(BACKUP, |dir| {
+            anyhow::Ok(fs::read(dir.path.join("member")).unwrap_or_default())
+        });
         law(
             member.is_ok_and(|bytes| bytes == b"metadata"),
             "the backup is incomplete",

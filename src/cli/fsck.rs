@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::path::Path;
 
-use kraftd_common::Failure;
+use anyhow::Context as _;
 use kraftd_core::types::format::EXAMPLES_MAX;
 use kraftd_core::types::{OneLine, counted};
 use kraftd_shell::storage::strays;
 use kraftd_shell::storage::verify::metadata::Metadata;
-use kraftd_shell::storage::verify::{self, CheckedCheckpoint, Finding, Report, Severity};
+use kraftd_shell::storage::verify::{self, CheckedCheckpoint, Finding, FindingKind, Report, Severity};
 use serde_json::{Value, json};
 
 use crate::observer::metadata::origin::Origin;
@@ -22,23 +22,26 @@ pub const FOUND: u8 = 2;
 /// Verifies the directory at `path` and prints the findings. Returns the exit code.
 ///
 /// # Errors
-/// One sentence: the directory cannot be read, or the findings cannot be printed.
+/// The directory cannot be read, or the findings cannot be printed.
 pub fn fsck(
     path: &Path,
     as_json: bool,
     progress: &mut dyn FnMut(u64, u64),
     out: &mut dyn Write,
-) -> Result<u8, Failure> {
+) -> anyhow::Result<u8> {
     super::path::named(path)?;
-    let mut report =
-        Origin::Files(path.into()).read(|dir| Ok(verify::verify::<Metadata>(dir, progress)?))?;
+    let origin = Origin::Files(path.into());
+    let mut report = origin.read(|files| anyhow::Ok(verify::verify::<Metadata>(files, progress)?))?;
     report.path = path.to_path_buf();
     report.findings.extend(stray_notes(path)?);
-    let printed = match as_json {
-        true => writeln!(out, "{}", document(&report)),
-        false => print(&report, out),
+
+    let printed = if as_json {
+        writeln!(out, "{}", document(&report))
+    } else {
+        print(&report, out)
     };
-    printed.map_err(|error| format!("the findings cannot be printed: {error}"))?;
+    printed.context("the findings cannot be printed")?;
+
     Ok(match report.verdict() {
         Severity::Note => SOUND,
         _ => FOUND,
@@ -46,7 +49,7 @@ pub fn fsck(
 }
 
 /// Only notes: a topic that was deleted while its broker was down leaves stray folders too.
-fn stray_notes(path: &Path) -> Result<Vec<Finding>, Failure> {
+fn stray_notes(path: &Path) -> anyhow::Result<Vec<Finding>> {
     let found = strays::list(path)?;
     if found.is_empty() {
         return Ok(Vec::new());
@@ -102,7 +105,7 @@ fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
     sorted.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     let mut advised = BTreeSet::new();
     for finding in sorted {
-        let label = if Report::is_newer(finding) {
+        let label = if finding.kind == FindingKind::NewerRelease {
             "newer"
         } else {
             name(finding.severity)
@@ -110,9 +113,10 @@ fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
         write!(out, "{label:<5} ")?;
         // Many findings may have the same advice, so each advice is printed once.
         let is_new = finding.severity > Severity::Note && advised.insert(&finding.advice);
-        match is_new {
-            true => writeln!(out, "{}", OneLine(&finding.sentence()))?,
-            false => writeln!(out, "{}", OneLine(&finding.what))?,
+        if is_new {
+            writeln!(out, "{}", OneLine(&finding.sentence()))?;
+        } else {
+            writeln!(out, "{}", OneLine(&finding.what))?;
         }
     }
     if report.left_out > 0 {
@@ -287,17 +291,11 @@ mod tests {
 
     #[test]
     fn file_text_is_escaped_and_advice_is_printed_once() {
-        let finding = |name: &str| Finding {
-            severity: Severity::Wrong,
-            check: "meta-properties",
-            offers_loss: false,
-            path: name.into(),
-            position: None,
-            offset: None,
-            what: format!("{name} has the cluster.id '{}'.", "\u{1b}[2J\n"),
-            advice: "Put it back.".to_owned(),
-            refusal: None,
-            is_repairable: false,
+        let finding = |name: &str| {
+            let what = format!("{name} has the cluster.id '{}'.", "\u{1b}[2J\n");
+            let mut finding = Finding::note("meta-properties", Path::new(name), what);
+            finding.severity = Severity::Wrong;
+            finding.advise("Put it back.")
         };
         let mut report = Report::default();
         report.findings = vec![finding("a"), finding("b")];
@@ -346,7 +344,7 @@ mod tests {
         ] {
             let sentence = fsck(&path, false, &mut |_, _| (), &mut Vec::new())
                 .unwrap_err()
-                .text;
+                .to_string();
             assert!(sentence.contains(path.to_str().unwrap()), "{sentence}");
             assert!(sentence.contains(words), "{sentence}");
         }

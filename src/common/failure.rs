@@ -4,7 +4,7 @@ use std::fmt;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailureKind {
-    /// An argument or a setting is wrong. It is the kind of a plain sentence.
+    /// An argument or a config is wrong.
     Invalid,
     /// The cluster has no such node, rack or topic.
     NotFound,
@@ -33,26 +33,6 @@ impl FailureKind {
     pub fn with(self, text: impl Into<String>) -> Failure {
         let text = text.into();
         Failure { kind: self, text }
-    }
-}
-
-impl Failure {
-    /// Calls a temporary copy by the name of its source.
-    #[must_use]
-    pub fn naming(self, copy: &str, source: &str) -> Self {
-        self.kind.with(self.text.replace(copy, source))
-    }
-}
-
-impl From<String> for Failure {
-    fn from(text: String) -> Self {
-        FailureKind::Invalid.with(text)
-    }
-}
-
-impl From<&str> for Failure {
-    fn from(text: &str) -> Self {
-        FailureKind::Invalid.with(text)
     }
 }
 

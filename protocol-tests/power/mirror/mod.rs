@@ -8,7 +8,7 @@ use std::path::Path;
 use kraftd::observer::metadata::follower::{LogFollower, Read};
 use kraftd::observer::metadata::past::{self, At};
 use kraftd::runtime::observer::mirror::{Mirror, Original, Progress};
-use kraftd_common::Failure;
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::node::RetentionRules;
 use kraftd_core::types::{Now, SplitMix};
 use kraftd_shell::storage::fs::Site;
@@ -58,7 +58,7 @@ impl Observer {
                 Progress::Some | Progress::CopyDeleted => {}
             }
         }
-        Err("the mirror never catches up".into())
+        Err(FailureKind::Unreadable.with("the mirror never catches up"))
     }
 
     /// Catches up, and compares all that a reader can see.

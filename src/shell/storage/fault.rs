@@ -1,8 +1,7 @@
-//! Errors of the storage module: a kind and one sentence.
+//! Errors of the storage module: a kind that callers decide by, the path, and the message.
 
-use std::error::Error;
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{fmt, io};
 
 use kraftd_common::{Failure, FailureKind};
 
@@ -25,13 +24,16 @@ pub enum FaultKind {
 }
 
 /// An error that names the file, what was found, what was expected and what to do.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{sentence}")]
 pub struct StorageFault {
     pub kind: FaultKind,
     /// The file or directory concerned.
     pub path: PathBuf,
     /// The whole message in one sentence.
     pub sentence: String,
+    /// `sentence` without `help`, for a caller that shows the two separately.
+    pub what: String,
     /// What to do, as at the end of `sentence`, if it can be shown separately.
     pub help: Option<String>,
     /// The remedies in `sentence` include `--accept-lost-log`.
@@ -40,12 +42,22 @@ pub struct StorageFault {
 
 impl StorageFault {
     pub(crate) fn new(kind: FaultKind, path: &Path, sentence: impl Into<String>) -> Self {
+        let sentence = sentence.into();
         Self {
             kind,
             path: path.to_path_buf(),
-            sentence: sentence.into(),
+            what: sentence.clone(),
+            sentence,
             help: None,
             offers_loss: false,
+        }
+    }
+
+    /// An error whose `what` has no full stop, so that another message can quote it as a clause.
+    pub(crate) fn from_clause(kind: FaultKind, path: &Path, what: &str) -> Self {
+        Self {
+            sentence: format!("{what}."),
+            ..Self::new(kind, path, what)
         }
     }
 
@@ -80,14 +92,6 @@ impl StorageFault {
         Self::new(kind, path, sentence).with_help(help)
     }
 }
-
-impl fmt::Display for StorageFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.sentence)
-    }
-}
-
-impl Error for StorageFault {}
 
 impl From<StorageFault> for Failure {
     fn from(fault: StorageFault) -> Self {

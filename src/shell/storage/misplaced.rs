@@ -7,6 +7,7 @@ use super::fault::{FaultKind, Result, StorageFault};
 use super::formats::meta_properties::META_PROPERTIES_FILE;
 use super::fs;
 use super::listing;
+use super::named::NamedPath;
 
 /// A copy of the whole output of `move` or `recover` has its directories on the second level.
 const DEPTH_MAX: usize = 2;
@@ -36,8 +37,11 @@ fn below(dir: &Path, own: &[&Path]) -> Vec<PathBuf> {
 
 /// Refuses `dir` if a formatted directory lies inside it, or if `dir` is unformatted and lies
 /// inside one. The `own` directories of the node do not count.
-pub(crate) fn check(dir: &Path, own: &[&Path]) -> Result<()> {
-    let shown = dir.display();
+pub(crate) fn check<'a>(dir: impl Into<NamedPath<'a>>, own: &[&Path]) -> Result<()> {
+    let named = dir.into();
+    let dir = named.path;
+    let shown = named.name.display();
+
     let is_other = |parent: &&Path| is_formatted(parent) && !own.contains(parent);
     let parent = dir.parent().filter(is_other).filter(|_| !is_formatted(dir));
     let (what, help) = match (below(dir, own).as_slice(), parent) {
@@ -49,7 +53,7 @@ pub(crate) fn check(dir: &Path, own: &[&Path]) -> Result<()> {
         ([first, more @ ..], _) => (
             format!(
                 "{shown} contains the log directory {}{}",
-                first.display(),
+                named.name_of(first).display(),
                 if more.is_empty() { "" } else { " and others" }
             ),
             "if this node's data is there, name that directory instead, or let its files replace \

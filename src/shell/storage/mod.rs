@@ -10,6 +10,7 @@ pub mod fs;
 pub mod listing;
 mod log;
 mod misplaced;
+pub mod named;
 pub mod reader;
 pub mod recovery;
 pub mod snapshot;

@@ -6,12 +6,14 @@ use std::io::{self, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
+use anyhow::Context as _;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use kraftd_common::Failure;
+use kraftd_common::{Failure, FailureKind};
 use tempfile::{NamedTempFile, TempDir};
 
+use crate::storage::named::NamedPath;
 use crate::storage::fs::{self, File, Mode, atomic};
 
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
@@ -25,7 +27,10 @@ pub fn temporary_dir() -> Result<TempDir, Failure> {
         .prefix("kraftd-")
         .permissions(Permissions::from_mode(0o700))
         .tempdir();
-    Ok(dir.map_err(|error| format!("cannot create a temporary directory, check TMPDIR: {error}"))?)
+    dir.map_err(|error| {
+        let text = format!("cannot create a temporary directory, check TMPDIR: {error}");
+        FailureKind::Invalid.with(text)
+    })
 }
 
 /// Packs `dir` into the new file `path`, which only this user can read. The file gets its name
@@ -33,9 +38,9 @@ pub fn temporary_dir() -> Result<TempDir, Failure> {
 pub fn pack(
     dir: &Path,
     path: &Path,
-    check: impl FnOnce(&Path) -> Result<(), Failure>,
-) -> Result<(), Failure> {
-    let failed = |error| format!("cannot write {}: {error}", path.display());
+    check: impl FnOnce(&Path) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let failed = || format!("cannot write {}", path.display());
     let write = || -> io::Result<NamedTempFile<File>> {
         let create = |name: &Path| File::open_as(name, Mode::New(0o600));
         let file = tempfile::Builder::new()
@@ -48,32 +53,45 @@ pub fn pack(
         file.as_file().sync_all()?;
         Ok(file)
     };
-    let file = write().map_err(failed)?;
-    with_unpacked(file.path(), check)?;
-    fs::persist(file.into_temp_path(), path).map_err(failed)?;
+
+    let file = write().with_context(failed)?;
+    with_unpacked(file.path(), |unpacked| check(unpacked.path))?;
+
+    fs::persist(file.into_temp_path(), path).with_context(failed)?;
     Ok(atomic::sync_parent(path)?)
 }
 
-/// Calls `read` with a temporary log directory if `path` is a backup, and else with `path`.
-pub fn with_unpacked<T>(
-    path: &Path,
-    read: impl FnOnce(&Path) -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    let is_metadata = path
-        .extension()
-        .is_some_and(|it| it == "log" || it == "checkpoint");
-    match atomic::read_small(path, 2) {
+/// Calls `read` with a temporary log directory if `source` is a backup, and else with `source`.
+/// Either way `read` gets the name of `source` for its messages.
+pub fn with_unpacked<'a, T, E: From<Failure>>(
+    source: impl Into<NamedPath<'a>>,
+    read: impl FnOnce(NamedPath<'_>) -> Result<T, E>,
+) -> Result<T, E> {
+    let source = source.into();
+    let unpacked = unpack_if_backup(source)?;
+    let path = unpacked.as_ref().map_or(source.path, TempDir::path);
+    read(NamedPath { path, ..source })
+}
+
+fn unpack_if_backup(source: NamedPath<'_>) -> Result<Option<TempDir>, Failure> {
+    let name = source.name.display();
+    let extension = source.path.extension().unwrap_or_default();
+    let is_metadata = extension == "log" || extension == "checkpoint";
+    match atomic::read_small(source.path, 2) {
         Ok(Some(start)) if start == GZIP_MAGIC => {}
         // A redirection of stdout leaves such a file if `backup` fails.
         Ok(Some(start)) if start.is_empty() && !is_metadata => {
-            return Err(format!("{} is empty, so it is no backup", path.display()).into());
+            return Err(FailureKind::Invalid.with(format!("{name} is empty, so it is no backup")));
         }
-        _ => return read(path),
+        _ => return Ok(None),
     }
-    let (dir, name) = (temporary_dir()?, path.to_string_lossy());
-    unpack(path, dir.path())
-        .map_err(|error| format!("cannot unpack the backup {name}: {}", explain(&error)))?;
-    read(dir.path()).map_err(|it| it.naming(&dir.path().to_string_lossy(), &name))
+
+    let dir = temporary_dir()?;
+    unpack(source.path, dir.path()).map_err(|error| {
+        let cause = explain(&error);
+        FailureKind::Invalid.with(format!("cannot unpack the backup {name}: {cause}"))
+    })?;
+    Ok(Some(dir))
 }
 
 /// The cause of an error of [`unpack`], which the library wraps in texts about temporary paths.

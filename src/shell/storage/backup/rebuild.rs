@@ -7,6 +7,7 @@ use kraftd_core::raft::{ControlRecord, QuorumState, VoterNode};
 use kraftd_core::records::VersionedRecord;
 use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid};
 
+use crate::storage::named::NamedPath;
 use super::files::create_private;
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
@@ -32,7 +33,7 @@ pub struct Quorum {
 
 impl Quorum {
     /// The quorum after the offset `last`.
-    pub fn read(path: &Path, last: Offset) -> Result<Self> {
+    pub fn read<'a>(path: impl Into<NamedPath<'a>>, last: Offset) -> Result<Self> {
         let source = Source::open(path)?;
         // The file is optional here, and may be damaged.
         let state = quorum_state::read(&source.dir.join(QUORUM_STATE_FILE));

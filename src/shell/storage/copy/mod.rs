@@ -10,7 +10,6 @@ use std::collections::{BTreeSet, VecDeque};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use kraftd_common::Failure;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Offset, OffsetAndEpoch, Timestamp};
 
@@ -19,13 +18,14 @@ use self::writers::cannot;
 pub use self::writers::{CopiedSegment, CopiedSnapshot};
 use super::fault::{FaultKind, Result, StorageFault};
 use super::fs::{self, File};
+use super::named::NamedPath;
 use super::reader::{Cursor, Tail, log_path};
 use super::{listing, snapshot};
 
 /// What the owner of a copy builds from the files, so that a start reads them only once. The
 /// default is that of an empty log.
 pub trait Content: Default {
-    fn of_snapshot(dir: &Path, id: OffsetAndEpoch) -> std::result::Result<Self, Failure>;
+    fn of_snapshot(dir: NamedPath<'_>, id: OffsetAndEpoch) -> anyhow::Result<Self>;
     /// Gets each batch after the snapshot.
     fn add(&mut self, batch: &Batch);
 }
@@ -55,7 +55,7 @@ impl LogCopy {
         snapshots.retain(|it| it.offset <= until);
         let first = segments.first().copied().unwrap_or_default();
         let loaded = match snapshots.last() {
-            Some(id) => C::of_snapshot(dir, *id).ok().map(|it| (it, id.offset)),
+            Some(id) => C::of_snapshot(dir.into(), *id).ok().map(|it| (it, id.offset)),
             None => (first == Offset::ZERO).then(|| (C::default(), first)),
         };
         let Some((mut content, loaded_end)) = loaded else {
@@ -161,11 +161,21 @@ impl LogCopy {
         if !self.fetch(source, id)? {
             return Ok(None);
         }
-        let content = C::of_snapshot(&self.dir, id).map_err(|failure| {
-            let _ = fs::remove_file(&snapshot::path(&self.dir, id));
-            let failure = failure.naming(&self.dir.to_string_lossy(), &source.to_string_lossy());
-            StorageFault::new(FaultKind::Damaged, source, failure.text)
-        })?;
+
+        // The copy has the same bytes, so an error names the file of the source.
+        let copy = NamedPath {
+            path: &self.dir,
+            name: source,
+        };
+        let content = match C::of_snapshot(copy, id) {
+            Ok(content) => content,
+            Err(error) => {
+                let _ = fs::remove_file(&snapshot::path(&self.dir, id));
+                let sentence = format!("{error:#}");
+                return Err(StorageFault::new(FaultKind::Damaged, source, sentence));
+            }
+        };
+
         let extent = Extent::new(id.offset, [id].into());
         *self = Self::keep_only(&self.dir, extent, &BTreeSet::new(), 0)?;
         Ok(Some(content))

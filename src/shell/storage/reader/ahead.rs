@@ -3,6 +3,8 @@
 use std::panic::resume_unwind;
 use std::sync::mpsc::{channel, sync_channel};
 
+use kraftd_common::{Failure, FailureKind};
+
 /// Filled buffers that wait for the consumer.
 const BUFFERS_AHEAD: usize = 2;
 
@@ -11,7 +13,7 @@ const BUFFERS_AHEAD: usize = 2;
 ///
 /// # Errors
 /// The first error in the order of the data: `consume` still gets the buffer of a failed `fill`.
-pub fn read_ahead<T: Default + Send, E: From<String> + Send>(
+pub fn read_ahead<T: Default + Send, E: From<Failure> + Send>(
     mut fill: impl FnMut(&mut T) -> Result<bool, E> + Send,
     mut consume: impl FnMut(&T) -> Result<(), E>,
 ) -> Result<(), E> {
@@ -27,7 +29,9 @@ pub fn read_ahead<T: Default + Send, E: From<String> + Send>(
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().name("kraftd-decode".to_owned());
         let thread = thread.spawn_scoped(scope, read);
-        let thread = thread.map_err(|error| format!("Cannot start a thread: {error}"))?;
+        let thread = thread.map_err(|error| {
+            FailureKind::Invalid.with(format!("Cannot start a thread: {error}"))
+        })?;
         let consumed = filled.into_iter().try_for_each(|buffer| {
             consume(&buffer)?;
             // The reader may have ended.
@@ -47,10 +51,10 @@ mod tests {
     fn earliest_error_ends_both_threads() {
         for (unreadable, invalid, last, result) in [
             (0, 0, 100, Ok(())),
-            (7, 0, 7, Err("unreadable")),
-            (0, 7, 7, Err("invalid")),
-            (8, 7, 7, Err("invalid")),
-            (7, 7, 7, Err("invalid")),
+            (7, 0, 7, Err(FailureKind::Unreadable)),
+            (0, 7, 7, Err(FailureKind::Invalid)),
+            (8, 7, 7, Err(FailureKind::Invalid)),
+            (7, 7, 7, Err(FailureKind::Invalid)),
         ] {
             let (mut count, mut seen) = (0, Vec::new());
             let fill = |buffer: &mut u32| {
@@ -58,15 +62,15 @@ mod tests {
                 *buffer = count;
                 (count != unreadable)
                     .then_some(count < 100)
-                    .ok_or_else(|| "unreadable".to_owned())
+                    .ok_or_else(|| FailureKind::Unreadable.with(""))
             };
             let ended = read_ahead(fill, |buffer| {
                 seen.push(*buffer);
                 (*buffer != invalid)
                     .then_some(())
-                    .ok_or_else(|| "invalid".to_owned())
+                    .ok_or_else(|| FailureKind::Invalid.with(""))
             });
-            assert_eq!(ended, result.map_err(str::to_owned));
+            assert_eq!(ended.map_err(|failure| failure.kind), result);
             assert_eq!(seen, Vec::from_iter(1..=last));
         }
     }

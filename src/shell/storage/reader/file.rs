@@ -24,7 +24,8 @@ pub enum Role {
 /// An open file.
 #[derive(Debug)]
 pub struct MetadataFile {
-    /// Its path when it was opened; it may have been renamed or deleted since.
+    /// Its path when it was opened; it may have been renamed or deleted since. A file of a
+    /// temporary copy has the name of its source here.
     pub path: PathBuf,
     pub role: Role,
     /// Its size when it was opened.

@@ -3,10 +3,28 @@
 
 use kraftd_core::records::batch::Batch;
 use kraftd_core::records::control::ControlRecord;
-use kraftd_core::types::{Offset, OffsetAndEpoch};
+use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// No log reaches an offset above this, so a name with one is invalid.
 pub(crate) const OFFSET_MAX: Offset = Offset(i64::MAX >> 1);
+
+/// Why a batch cannot be at its place in a checkpoint.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum FrameError {
+    #[error("a batch follows the footer")]
+    BatchAfterFooter,
+    #[error(
+        "a batch has epoch {of_batch}, but the name has epoch {of_name}: if the file was renamed \
+         or copied, move it away"
+    )]
+    EpochMismatch { of_batch: Epoch, of_name: Epoch },
+    #[error("the first record is not a header")]
+    MissingHeader,
+    #[error("the name has offset {0}, which no log reaches: move the file away")]
+    OffsetTooLarge(Offset),
+    #[error("there is a second header")]
+    SecondHeader,
+}
 
 /// Checks the batches of a checkpoint one after the other.
 #[derive(Clone, Copy, Debug)]
@@ -31,37 +49,29 @@ impl Frame {
     }
 
     /// Checks the next batch.
-    ///
-    /// # Errors
-    /// Why it cannot be there.
-    pub(crate) fn check(&mut self, batch: &Batch) -> Result<(), String> {
-        const NO_HEADER: &str = "the first record is not a header";
-        let id = self.id;
-        if id.offset > OFFSET_MAX {
-            return Err(format!(
-                "the name has offset {}, which no log reaches: move the file away",
-                id.offset
-            ));
+    pub(crate) fn check(&mut self, batch: &Batch) -> Result<(), FrameError> {
+        if self.id.offset > OFFSET_MAX {
+            return Err(FrameError::OffsetTooLarge(self.id.offset));
         }
-        if batch.epoch() != id.epoch {
-            return Err(format!(
-                "a batch has epoch {}, but the name has epoch {}: if the file was renamed or \
-                 copied, move it away",
-                batch.epoch(),
-                id.epoch
-            ));
+        if batch.epoch() != self.id.epoch {
+            return Err(FrameError::EpochMismatch {
+                of_batch: batch.epoch(),
+                of_name: self.id.epoch,
+            });
         }
         if self.has_footer {
-            return Err("a batch follows the footer".to_owned());
+            return Err(FrameError::BatchAfterFooter);
         }
+
         let is_first = !std::mem::replace(&mut self.has_header, true);
         if !batch.is_control() {
             return if is_first {
-                Err(NO_HEADER.to_owned())
+                Err(FrameError::MissingHeader)
             } else {
                 Ok(())
             };
         }
+
         // Not collected: a small compressed batch can contain millions of records.
         for (at, record) in batch.records().enumerate() {
             let control = record.ok().and_then(|record| {
@@ -69,8 +79,8 @@ impl Frame {
             });
             let is_header = matches!(control, Some(ControlRecord::SnapshotHeader(_)));
             match (is_first && at == 0, is_header) {
-                (true, false) => return Err(NO_HEADER.to_owned()),
-                (false, true) => return Err("there is a second header".to_owned()),
+                (true, false) => return Err(FrameError::MissingHeader),
+                (false, true) => return Err(FrameError::SecondHeader),
                 _ => {}
             }
             self.has_footer = matches!(control, Some(ControlRecord::SnapshotFooter(_)));
@@ -83,13 +93,13 @@ impl Frame {
 mod tests {
     use kraftd_core::records::batch::BatchBuilder;
     use kraftd_core::records::control::{KRaftVersion, SnapshotFooter, SnapshotHeader};
-    use kraftd_core::types::{Epoch, Timestamp};
+    use kraftd_core::types::Timestamp;
 
     use super::*;
 
     /// One string for each batch, one letter for each record: header, footer, other control record,
     /// data.
-    fn check(batches: &[&str]) -> Result<bool, String> {
+    fn check(batches: &[&str]) -> Result<bool, FrameError> {
         let id = OffsetAndEpoch {
             offset: Offset(5),
             epoch: Epoch(1),

@@ -408,8 +408,7 @@ fn not_covered(
         true => "it covers no offset".to_owned(),
         false => format!("it covers offsets {}", ranges.join(", ")),
     }];
-    let faults = skipped.iter();
-    parts.extend(faults.map(|fault| fault.sentence.trim_end_matches('.').to_owned()));
+    parts.extend(skipped.iter().map(|fault| fault.what.clone()));
     let damages = log.runs.iter().filter_map(|run| run.damage.as_deref());
     let damages = damages.chain(log.damage.as_deref()).take(3);
     parts.extend(damages.map(|damage| damage.sentence.clone()));

@@ -256,11 +256,11 @@ pub(crate) fn wire_records(
     batch: &Batch,
 ) -> Result<Vec<(Offset, wire::ControlRecord)>> {
     decode(batch).map_err(|(offset, why)| {
-        let sentence = format!(
-            "{} has a control record at offset {offset} that this release cannot read: {why}.",
+        let what = format!(
+            "{} has a control record at offset {offset} that this release cannot read: {why}",
             path.display()
         );
-        StorageFault::new(FaultKind::Unsupported, path, sentence)
+        StorageFault::from_clause(FaultKind::Unsupported, path, &what)
     })
 }
 

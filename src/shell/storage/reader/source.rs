@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 
+use crate::storage::named::NamedPath;
 use super::file::MetadataFile;
 use super::walk::{LogWalk, Walk};
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
@@ -34,6 +35,7 @@ pub enum SourceKind {
 /// The metadata files at a path, open for reading.
 #[derive(Debug)]
 pub struct Source {
+    /// The name of the source in messages. Files are read from `dir`.
     pub path: PathBuf,
     pub kind: SourceKind,
     /// The partition's directory; the file itself if the path is a file.
@@ -54,10 +56,15 @@ impl Source {
     /// Opens a log directory, the directory `__cluster_metadata-0` (under any name, if it contains
     /// segments or checkpoints), a segment (`*.log`) or a checkpoint (`*.checkpoint`). Files can
     /// also end with `.deleted` or `.part`.
-    pub fn open(path: &Path) -> Result<Self> {
+    pub fn open<'a>(path: impl Into<NamedPath<'a>>) -> Result<Self> {
+        Self::open_named(path.into())
+    }
+
+    fn open_named(named: NamedPath<'_>) -> Result<Self> {
+        let path = named.path;
         let metadata = fs::metadata(path).context("open", path)?;
         if metadata.kind == Kind::Directory {
-            return Self::open_directory(path);
+            return Ok(Self::open_directory(named)?.named(named));
         }
         if metadata.kind != Kind::File {
             return Err(unknown(path, "is neither a directory nor a file"));
@@ -85,16 +92,31 @@ impl Source {
         Ok(source)
     }
 
-    fn open_directory(path: &Path) -> Result<Self> {
+    /// The files are open, so their paths are only needed for messages from here on.
+    fn named(mut self, named: NamedPath<'_>) -> Self {
+        if named.name == named.path {
+            return self;
+        }
+
+        self.path = named.name.to_path_buf();
+        let checkpoints = self.bootstrap.iter_mut().chain(&mut self.checkpoints);
+        for file in checkpoints.chain(&mut self.segments) {
+            file.path = named.name_of(&file.path);
+        }
+        self
+    }
+
+    fn open_directory(named: NamedPath<'_>) -> Result<Self> {
+        let path = named.path;
         let inner = path.join(PARTITION_DIR);
         let bootstrap = path.join(BOOTSTRAP_FILE);
         if !fs::is_dir(&inner) && is_partition(path)? {
             return Self::of_partition(path, path, SourceKind::PartitionDirectory);
         }
         if !fs::is_dir(&inner) && !fs::is_file(&bootstrap) {
-            misplaced::check(path, &[])?;
+            misplaced::check(named, &[])?;
             let what = format!("contains no {PARTITION_DIR}, and no segments or checkpoints");
-            return Err(unknown(path, &what));
+            return Err(unknown(named.name, &what));
         }
         let mut source = Self::of_partition(path, &inner, SourceKind::LogDirectory)?;
         if fs::is_file(&bootstrap) {

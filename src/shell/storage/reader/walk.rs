@@ -147,9 +147,9 @@ impl<'a> Walk<'a> {
             Next::Batch(position, batch) => {
                 self.check_place(position, batch.header());
                 if let Some(frame) = &mut self.frame
-                    && let Err(what) = frame.check(&batch)
+                    && let Err(error) = frame.check(&batch)
                 {
-                    self.report_frame(position, Some(*batch.header()), &what);
+                    self.report_frame(position, Some(*batch.header()), &error.to_string());
                 }
                 self.next = batch.end_offset();
                 self.epoch = Some(batch.epoch());

@@ -34,9 +34,19 @@ pub enum Severity {
     Rot,
 }
 
+/// Whether a finding describes the files, or a limit of this release.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FindingKind {
+    /// The state of the files, as far as the severity says.
+    Files,
+    /// A record or feature level of a later release, which is no damage.
+    NewerRelease,
+}
+
 /// One thing that was found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
+    pub kind: FindingKind,
     pub severity: Severity,
     /// The name of the rule. Scripts may depend on it.
     pub check: &'static str,
@@ -48,6 +58,8 @@ pub struct Finding {
     /// One sentence that names the file and the place.
     pub what: String,
     pub advice: String,
+    /// `what` is the message of an error, which already ends with `advice`.
+    pub(crate) is_advice_in_what: bool,
     /// The kind of error if a start refuses the directory because of this.
     pub refusal: Option<FaultKind>,
     /// The leader can replace what is damaged, so only a node without other voters refuses it.
@@ -64,6 +76,7 @@ impl Finding {
         what: impl Into<String>,
     ) -> Self {
         Self {
+            kind: FindingKind::Files,
             severity,
             check,
             path: path.to_path_buf(),
@@ -71,6 +84,7 @@ impl Finding {
             offset: None,
             what: what.into(),
             advice: String::new(),
+            is_advice_in_what: false,
             refusal: None,
             is_repairable: false,
             offers_loss: false,
@@ -97,9 +111,12 @@ impl Finding {
     /// An invalid file that a start refuses.
     pub(crate) fn from_fault(check: &'static str, fault: StorageFault) -> Self {
         let advice = fault.help.as_deref();
-        Self::new(Severity::Wrong, check, &fault.path, fault.sentence)
-            .advise(advice.unwrap_or("Restore the file from a copy, if there is one."))
-            .refuse(fault.kind)
+        let finding = Self::new(Severity::Wrong, check, &fault.path, fault.sentence)
+            .advise(advice.unwrap_or("Restore the file from a copy, if there is one."));
+        Self {
+            is_advice_in_what: advice.is_some(),
+            ..finding.refuse(fault.kind)
+        }
     }
 
     pub(crate) const fn at(mut self, position: u64, offset: Offset) -> Self {
@@ -110,6 +127,7 @@ impl Finding {
 
     pub fn advise(mut self, advice: impl Into<String>) -> Self {
         self.advice = advice.into();
+        self.is_advice_in_what = false;
         self.offers_loss = false;
         self
     }
@@ -121,11 +139,10 @@ impl Finding {
 
     /// What was found and what to do.
     pub fn sentence(&self) -> String {
-        // The sentence of a fault already ends with what to do.
-        match self.what.ends_with(&self.advice) {
-            true => self.what.clone(),
-            false => format!("{} {}", self.what, self.advice),
+        if self.is_advice_in_what || self.advice.is_empty() {
+            return self.what.clone();
         }
+        format!("{} {}", self.what, self.advice)
     }
 }
 

@@ -58,6 +58,8 @@ pub(crate) struct FoundLog {
     pub(crate) newest: Option<(Epoch, Timestamp)>,
     /// For the end offsets of snapshots that follow a batch with metadata records.
     pub(crate) around: BTreeMap<Offset, AdjacentTimestamps>,
+    /// What is wrong at the end of the log, as a clause; also while a process writes there.
+    pub(super) tail_damage: Option<String>,
     pub(crate) cut: Option<Cut>,
     /// The control records of the complete batches in a torn tail.
     pub(super) control_after_cut: Vec<ControlRecord>,
@@ -268,6 +270,7 @@ impl FoundLog {
         };
         let finding = finding.at(damage.position, damage.offset);
         self.findings.push(finding);
+        self.tail_damage = Some(damage.sentence.clone());
         self.segments.truncate(at + 1);
         if in_use {
             return;

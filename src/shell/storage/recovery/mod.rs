@@ -445,9 +445,10 @@ impl Plan {
             .then(|| "they can have added the other controllers as voters".to_owned());
         if let Some(known) = self.lost_records(end, newest).or(hidden) {
             let mut findings = self.findings.iter_mut();
-            if let Some(tail) = findings.rfind(|finding| finding.check == TAIL) {
+            if let Some(what) = &self.log.tail_damage
+                && let Some(tail) = findings.rfind(|finding| finding.check == TAIL)
+            {
                 tail.severity = Severity::Rot;
-                let what = tail.what.trim_end_matches('.');
                 tail.what = format!("{what}, but {known}: this is damage, not a torn tail.");
                 *tail = tail.clone().repairable();
                 return;

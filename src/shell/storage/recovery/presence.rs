@@ -102,14 +102,15 @@ pub(crate) fn check_metadata(root: &Path) -> Result<()> {
     };
     let help = "Mount it, or restore it from a backup. If the configuration names other \
                 controllers, a start fetches the metadata from them.";
-    let sentence = format!(
+    let what = format!(
         "{} {what}, although {} shows that this node was formatted: the metadata and this \
-         node's vote are lost. {help}",
+         node's vote are lost",
         partition.display(),
         root.join(META_PROPERTIES_FILE).display()
     );
-    let fault = StorageFault::new(FaultKind::Missing, &partition, sentence);
+    let fault = StorageFault::from_clause(FaultKind::Missing, &partition, &what);
     Err(StorageFault {
+        sentence: format!("{} {help}", fault.sentence),
         help: Some(help.to_owned()),
         ..fault
     })

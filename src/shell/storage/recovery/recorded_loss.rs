@@ -2,7 +2,7 @@
 //!
 //! A start moves damaged files away. After that, only this mark shows that records are missing.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use kraftd_core::raft::Loss;
 
@@ -18,24 +18,26 @@ pub struct RecordedLoss {
     pub what: String,
 }
 
+/// `kraftd-vote` exists, but its mark cannot be read.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{} is damaged or unreadable, so it is unknown whether this node lost records",
+    path.display()
+)]
+pub struct UnreadableVoteFile {
+    pub path: PathBuf,
+}
+
 impl RecordedLoss {
     /// Reads the mark in the partition's directory. `None` if there is no loss.
-    ///
-    /// # Errors
-    /// One sentence without a full stop: the file exists, but the mark is unknown.
-    pub fn read(dir: &Path, has_records: bool) -> Result<Option<Self>, String> {
+    pub fn read(dir: &Path, has_records: bool) -> Result<Option<Self>, UnreadableVoteFile> {
         let path = dir.join(VOTE_FILE);
-        let shown = path.display();
         let loss = match vote_file::read(dir) {
             Ok(None) => None,
             Ok(Some(copy)) if !copy.is_damaged => copy.state.loss,
-            Ok(Some(_)) | Err(_) => {
-                return Err(format!(
-                    "{shown} is damaged or unreadable, so it is unknown whether this node lost \
-                     records"
-                ));
-            }
+            Ok(Some(_)) | Err(_) => return Err(UnreadableVoteFile { path }),
         };
+
         // A node of a new cluster is empty, too.
         let loss = loss.filter(|loss| *loss != Loss::Empty || has_records);
         Ok(loss.map(|loss| {
@@ -48,7 +50,7 @@ impl RecordedLoss {
             };
             Self {
                 lacks_records,
-                what: format!("{shown} shows that this node {fact}: {loss}"),
+                what: format!("{} shows that this node {fact}: {loss}", path.display()),
             }
         }))
     }

@@ -64,6 +64,13 @@ impl SnapshotFile {
         Ok(MetadataFile::checkpoint(path, name.and_then(checkpoint_id))?.map(Self))
     }
 
+    /// Sets the path that errors show for the file.
+    #[must_use]
+    pub fn named(mut self, name: PathBuf) -> Self {
+        self.0.path = name;
+        self
+    }
+
     /// Sets the id that the file must have, whatever its name.
     pub(crate) const fn expect(mut self, id: OffsetAndEpoch) -> Self {
         self.0.role = Role::Checkpoint { id };
@@ -131,8 +138,7 @@ impl SnapshotFile {
 }
 
 fn damaged(damage: &Damage) -> StorageFault {
-    let sentence = format!("{}.", damage.sentence);
-    StorageFault::new(FaultKind::Damaged, &damage.path, sentence)
+    StorageFault::from_clause(FaultKind::Damaged, &damage.path, &damage.sentence)
 }
 
 /// See [`SnapshotFile::verify`].

@@ -45,16 +45,18 @@ fn missing(one: &[(String, &'static str)], other: &[(String, &'static str)]) -> 
 
 impl State for Metadata {
     fn replay(&mut self, record: &Record, offset: Offset) -> Result<(), Failure> {
-        self.0
-            .record(record, offset)
-            .map_err(|bad| match bad.is_unknown_level() {
-                true => FailureKind::TooNew.with(bad.cause.to_string()),
-                false => bad.cause.to_string().into(),
-            })
+        self.0.record(record, offset).map_err(|bad| {
+            let kind = if bad.is_unknown_level() {
+                FailureKind::TooNew
+            } else {
+                FailureKind::Invalid
+            };
+            kind.with(bad.cause.to_string())
+        })
     }
 
-    fn check(&self) -> Result<(), String> {
-        self.0.image().settled().check()
+    fn check(&self) -> anyhow::Result<()> {
+        self.0.image().settled().check().map_err(anyhow::Error::msg)
     }
 
     fn open_transaction(&self) -> Option<Offset> {

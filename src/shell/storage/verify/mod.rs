@@ -11,8 +11,6 @@ mod state;
 #[cfg(test)]
 mod tests;
 
-use std::path::Path;
-
 use kraftd_core::types::Offset;
 
 pub use self::report::{CheckedCheckpoint, CheckedLog, Report, State};
@@ -21,20 +19,26 @@ use super::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use super::formats::vote_file::VOTE_FILE;
 use super::fs::lock;
 use super::listing::Location;
+use super::named::NamedPath;
 use super::reader::{MetadataFile, Source};
 use super::recovery::finding::valid;
-pub use super::recovery::finding::{Finding, Severity};
+pub use super::recovery::finding::{Finding, FindingKind, Severity};
 use super::recovery::recorded_loss::RecordedLoss;
 use super::recovery::snapshots::check_bootstrap;
 use super::recovery::{self, Context, Plan, presence};
 use super::snapshot::bootstrap::BOOTSTRAP_FILE;
 
-/// Verifies the log directory, or the directory `__cluster_metadata-0`, at `path`. `progress`
+/// Verifies the log directory, or the directory `__cluster_metadata-0`, at `files`. `progress`
 /// receives the total bytes and the bytes read.
 ///
 /// # Errors
 /// When there is no such directory or it cannot be read.
-pub fn verify<S: State>(path: &Path, progress: &mut dyn FnMut(u64, u64)) -> Result<Report> {
+pub fn verify<'a, S: State>(
+    files: impl Into<NamedPath<'a>>,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<Report> {
+    let files = files.into();
+    let path = files.path;
     if path.is_file() {
         let sentence = format!(
             "{} is a file, and only a directory can be verified as a whole; `kraftd dump` reads a \
@@ -55,7 +59,7 @@ pub fn verify<S: State>(path: &Path, progress: &mut dyn FnMut(u64, u64)) -> Resu
             let opened = MetadataFile::checkpoint(&root.join(BOOTSTRAP_FILE), None);
             bootstrap = valid(&mut findings, "file", opened)?.flatten();
         }
-        None => drop(Source::open(path)?), // Fails unless this is a partition's directory.
+        None => drop(Source::open(files)?), // Fails unless this is a partition's directory.
     }
     let known = meta.as_ref().and_then(Option::as_ref);
     let context = Context {

@@ -6,7 +6,7 @@ use kraftd_common::Failure;
 use kraftd_core::records::Record;
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 
-use crate::storage::recovery::finding::{Finding, Severity};
+use crate::storage::recovery::finding::{Finding, FindingKind, Severity};
 
 /// The state that records lead to. This module may not import the image.
 pub trait State: Default {
@@ -17,7 +17,7 @@ pub trait State: Default {
     fn replay(&mut self, record: &Record, offset: Offset) -> Result<(), Failure>;
 
     /// Checks the invariants.
-    fn check(&self) -> Result<(), String>;
+    fn check(&self) -> anyhow::Result<()>;
 
     /// The first offset of an open metadata transaction.
     fn open_transaction(&self) -> Option<Offset>;
@@ -69,10 +69,6 @@ pub struct Report {
     pub(super) worst: Option<Severity>,
 }
 
-/// The advice for a record of a later release.
-pub(super) const NEWER: &str = "A later release may have written it, which is no damage: restore \
-    nothing. Start that release, or a kraftd that knows the record.";
-
 impl Report {
     /// Whether the only obstacles are records or feature levels of a later release.
     #[must_use]
@@ -82,17 +78,9 @@ impl Report {
             .iter()
             .filter(|found| found.severity >= Severity::Wrong)
             .peekable();
-        grave.peek().is_some() && grave.all(Self::is_newer)
+        grave.peek().is_some() && grave.all(|found| found.kind == FindingKind::NewerRelease)
     }
 
-    /// Whether the finding is about something of a later release.
-    #[must_use]
-    pub fn is_newer(finding: &Finding) -> bool {
-        finding.advice == NEWER
-    }
-}
-
-impl Report {
     pub(super) fn add(&mut self, finding: Finding) {
         self.worst = self.worst.max(Some(finding.severity));
         if self.findings.len() < FINDINGS_MAX {

@@ -6,20 +6,48 @@
 use std::collections::VecDeque;
 use std::path::Path;
 
-use kraftd_common::FailureKind;
-use kraftd_core::records::batch::Batch;
+use kraftd_common::{Failure, FailureKind};
+use kraftd_core::records::batch::{Batch, BatchFault};
 use kraftd_core::records::control::ControlRecord;
 use kraftd_core::records::{RecordFault, VersionedRecord};
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 
-use super::report::NEWER;
 use super::{CheckedCheckpoint, Report, State};
 use crate::storage::fault::Result;
 use crate::storage::reader::scan::wire_records;
 use crate::storage::reader::{Item, MetadataFile};
 use crate::storage::recovery::Plan;
-use crate::storage::recovery::finding::{AS_WRITTEN, Finding, Severity};
+use crate::storage::recovery::finding::{AS_WRITTEN, Finding, FindingKind, Severity};
 use crate::storage::recovery::log::misplaced;
+
+/// The advice for a record of a later release.
+const NEWER: &str = "A later release may have written it, which is no damage: restore nothing. \
+    Start that release, or a kraftd that knows the record.";
+
+/// Why a record cannot be applied. The message continues "the record at offset N".
+#[derive(Debug, thiserror::Error)]
+enum RecordError {
+    #[error("is a {name} that is invalid there: {cause}")]
+    Invalid { name: &'static str, cause: Failure },
+    #[error("or a later one is malformed: {0}")]
+    Malformed(BatchFault),
+    #[error("is a {0}, which is not allowed in a checkpoint")]
+    TransactionMark(&'static str),
+    #[error("cannot be read: {0}")]
+    Undecodable(RecordFault),
+    #[error("is newer than this release: {0}")]
+    UnknownLevel(Failure),
+}
+
+impl RecordError {
+    const fn kind(&self) -> FindingKind {
+        match self {
+            Self::Undecodable(RecordFault::UnknownType(_) | RecordFault::UnknownVersion { .. })
+            | Self::UnknownLevel(_) => FindingKind::NewerRelease,
+            _ => FindingKind::Files,
+        }
+    }
+}
 
 struct StateCheck<'a, S> {
     plan: &'a Plan,
@@ -180,7 +208,7 @@ impl<S: State> StateCheck<'_, S> {
         }
         if let Some(Err(law)) = state.as_ref().map(State::check) {
             let what = format!(
-                "{}: its records lead to an invalid state: {law}.",
+                "{}: its records lead to an invalid state: {law:#}.",
                 file.path.display()
             );
             let finding = Finding::new(Severity::Wrong, "state", &file.path, what);
@@ -212,25 +240,28 @@ impl<S: State> StateCheck<'_, S> {
         state: &mut Option<S>,
     ) {
         for record in batch.records() {
-            let (offset, invalid) = match record {
-                Err(fault) => {
-                    let what = format!("or a later one is malformed: {fault}");
-                    (batch.base_offset(), Some((what, AS_WRITTEN)))
-                }
+            let (offset, applied) = match record {
+                Err(fault) => (batch.base_offset(), Err(RecordError::Malformed(fault))),
                 Ok(record) => {
                     let value = record.value.unwrap_or_default();
                     let at = id.map_or(record.offset, |id| id.offset.prev());
-                    (record.offset, apply(&value, at, id.is_some(), state).err())
+                    (record.offset, apply(&value, at, id.is_some(), state))
                 }
             };
-            let Some((what, advice)) = invalid else {
+            let Err(error) = applied else {
                 continue;
             };
+
             let what = format!(
-                "{}: the record at offset {offset} (in the batch at byte {position}) {what}.",
+                "{}: the record at offset {offset} (in the batch at byte {position}) {error}.",
                 path.display()
             );
-            let finding = Finding::new(Severity::Wrong, "record", path, what);
+            let mut finding = Finding::new(Severity::Wrong, "record", path, what);
+            finding.kind = error.kind();
+            let advice = match finding.kind {
+                FindingKind::Files => AS_WRITTEN,
+                FindingKind::NewerRelease => NEWER,
+            };
             self.report.add(finding.at(position, offset).advise(advice));
             *state = None;
         }
@@ -242,7 +273,7 @@ impl<S: State> StateCheck<'_, S> {
         let path = last.map_or(&self.plan.source.dir, |file| &file.path);
         if let Err(law) = state.check() {
             let what = format!(
-                "{}: up to offset {} the log leads to an invalid state: {law}.",
+                "{}: up to offset {} the log leads to an invalid state: {law:#}.",
                 path.display(),
                 self.plan.log.end
             );
@@ -269,30 +300,20 @@ fn apply<S: State>(
     offset: Offset,
     in_checkpoint: bool,
     state: &mut Option<S>,
-) -> std::result::Result<(), (String, &'static str)> {
-    let record = match VersionedRecord::decode(value) {
-        Ok(decoded) => decoded.record,
-        Err(fault) => {
-            let advice = match fault {
-                RecordFault::UnknownType(_) | RecordFault::UnknownVersion { .. } => NEWER,
-                _ => AS_WRITTEN,
-            };
-            return Err((format!("cannot be read: {fault}"), advice));
-        }
-    };
+) -> std::result::Result<(), RecordError> {
+    let decoded = VersionedRecord::decode(value).map_err(RecordError::Undecodable)?;
+    let record = decoded.record;
     let name = record.name();
     if in_checkpoint && record.is_transaction_mark() {
-        let what = format!("is a {name}, which is not allowed in a checkpoint");
-        return Err((what, AS_WRITTEN));
+        return Err(RecordError::TransactionMark(name));
     }
-    match state.as_mut().map(|state| state.replay(&record, offset)) {
-        Some(Err(reason)) if reason.kind == FailureKind::TooNew => {
-            Err((format!("is newer than this release: {reason}"), NEWER))
-        }
-        Some(Err(reason)) => Err((
-            format!("is a {name} that is invalid there: {reason}"),
-            AS_WRITTEN,
-        )),
-        _ => Ok(()),
-    }
+
+    let Some(state) = state else {
+        return Ok(());
+    };
+    let replayed = state.replay(&record, offset);
+    replayed.map_err(|cause| match cause.kind {
+        FailureKind::TooNew => RecordError::UnknownLevel(cause),
+        _ => RecordError::Invalid { name, cause },
+    })
 }
