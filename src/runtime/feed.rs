@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::{Context as _, anyhow};
 use kraftd_core::image::Image;
 use kraftd_core::node::Published;
 use kraftd_core::records::batch::Batch;
@@ -95,7 +96,7 @@ impl Reader {
 
     /// Reads up to the first events in the log, which is committed below `committed`. If the
     /// leader's snapshot then replaces the log, the feed still has its image and its open segment.
-    pub(super) fn read_ahead(&mut self, committed: Offset) -> Result<(), String> {
+    pub(super) fn read_ahead(&mut self, committed: Offset) -> anyhow::Result<()> {
         if !matches!(self.begin, Begin::At(_)) {
             return Ok(());
         }
@@ -119,7 +120,7 @@ impl Reader {
         mut self,
         mut stop: watch::Receiver<()>,
         mut sink: impl FnMut(Vec<Event>, Offset) -> ControlFlow<()> + Send + 'static,
-    ) -> Result<oneshot::Receiver<()>, String> {
+    ) -> anyhow::Result<oneshot::Receiver<()>> {
         let (runtime, mut commits) = (Handle::current(), self.live.commits());
         let (ended, end) = oneshot::channel();
         let run = async move {
@@ -145,9 +146,9 @@ impl Reader {
                 } else if is_behind && pause < PAUSES.1 {
                     pause *= 2;
                     if pause >= PAUSES.1 {
-                        let why = read.err().unwrap_or_else(|| "check the disk".to_owned());
+                        let why = read.err().unwrap_or_else(|| anyhow!("check the disk"));
                         tracing::warn!(
-                            "The changes from offset {before} on cannot be read yet: {why}"
+                            "The changes from offset {before} on cannot be read yet: {why:#}"
                         );
                     }
                 }
@@ -163,10 +164,10 @@ impl Reader {
             let _ = ended.send(());
         };
         let thread = std::thread::Builder::new().name("kraftd-feed".to_owned());
-        match thread.spawn(move || runtime.block_on(run)) {
-            Ok(_) => Ok(end),
-            Err(error) => Err(format!("Cannot start a thread for the changes: {error}")),
-        }
+        thread
+            .spawn(move || runtime.block_on(run))
+            .context("Cannot start a thread for the changes")?;
+        Ok(end)
     }
 
     /// Whether the node is writing many records, and no one waits for their events. Reading at once
@@ -177,7 +178,7 @@ impl Reader {
         can_wait && self.has_caught_up && unread >= EVENTS_MAX as i64
     }
 
-    fn read(&mut self, published: &Published, events: &mut Vec<Event>) -> Result<(), String> {
+    fn read(&mut self, published: &Published, events: &mut Vec<Event>) -> anyhow::Result<()> {
         match self.begin {
             Begin::Now if !published.is_current => return Ok(()),
             Begin::Now => (self.feed.from, self.begin) = (published.end, Begin::At(published.end)),
@@ -215,7 +216,7 @@ impl Reader {
     }
 
     /// Returns whether there were batches.
-    fn read_log(&mut self, limit: Limit<'_>, events: &mut Vec<Event>) -> Result<bool, String> {
+    fn read_log(&mut self, limit: Limit<'_>, events: &mut Vec<Event>) -> anyhow::Result<bool> {
         self.log.skip_to(self.feed.end());
         let mut batches = Vec::new();
         for _ in 0..if self.fills_recent { READS_MAX } else { 1 } {
@@ -225,7 +226,7 @@ impl Reader {
             };
             match read {
                 Ok(Read::Batches(more)) => batches.extend(more),
-                Err(fault) if batches.is_empty() => return Err(fault.sentence),
+                Err(fault) if batches.is_empty() => return Err(fault.into()),
                 Ok(Read::Missing { .. } | Read::Nothing) | Err(_) => break,
             }
         }
@@ -255,13 +256,12 @@ impl Reader {
     }
 
     /// Continues with the oldest snapshot that the log follows.
-    fn jump(&mut self, log_start: Offset, events: &mut Vec<Event>) -> Result<(), String> {
+    fn jump(&mut self, log_start: Offset, events: &mut Vec<Event>) -> anyhow::Result<()> {
         let dir = self.live.dir();
-        let ids = listing::list(dir)
-            .map_err(|fault| fault.sentence)?
+        let ids = listing::list(dir)?
             .checkpoints;
         let id = ids.into_iter().filter(|id| id.offset >= log_start).min();
-        let id: OffsetAndEpoch = id.ok_or("the snapshot before the log is missing")?;
+        let id: OffsetAndEpoch = id.context("the snapshot before the log is missing")?;
         let loaded = snapshot::load_whole(dir, id, true)?;
         let at = Provenance {
             offset: id.offset.prev(),
@@ -281,7 +281,7 @@ impl Reader {
 }
 
 /// Adds the changes before the snapshot that the node starts with, on a new thread.
-fn rebuild_recent(live: &Arc<Live>, stop: watch::Receiver<()>) -> Result<(), String> {
+fn rebuild_recent(live: &Arc<Live>, stop: watch::Receiver<()>) -> anyhow::Result<()> {
     let (live, begin) = (Arc::clone(live), live.published().end);
     if begin == Offset::ZERO {
         return Ok(());
@@ -313,11 +313,11 @@ fn rebuild_recent(live: &Arc<Live>, stop: watch::Receiver<()>) -> Result<(), Str
     };
     let thread = std::thread::Builder::new().name("kraftd-history".to_owned());
     let spawned = thread.spawn(rebuild).map(drop);
-    spawned.map_err(|error| format!("Cannot start a thread for the older changes: {error}"))
+    spawned.context("Cannot start a thread for the older changes")
 }
 
 /// Keeps the recent changes of `live` current. See [`Reader::spawn`].
-pub(super) fn fill_recent(live: &Arc<Live>, stop: watch::Receiver<()>) -> Result<(), String> {
+pub(super) fn fill_recent(live: &Arc<Live>, stop: watch::Receiver<()>) -> anyhow::Result<()> {
     let newest = live.recent().newest().first().map(|it| it.offset.next());
     if newest.is_none() {
         live.recent().begin_at(live.published().end);

@@ -43,6 +43,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
+use anyhow::{Context as _, anyhow, bail};
 use kraftd_core::controller::Settings;
 use kraftd_core::image::Image;
 use kraftd_core::node::{Event, Node};
@@ -58,7 +59,9 @@ pub use progress::PROGRESS_PERIOD;
 use tokio::signal::unix::Signal;
 use tokio::sync::watch;
 
-pub use self::client::{Client, ClientConfig, ClientOptions, HTTP_KEY};
+pub use kraftd_shell::config::client::{ClientConfig, ClientOptions, HTTP_KEY};
+
+pub use self::client::{Client, ClientWarning};
 use self::clock::Clock;
 use self::core::{Core, End};
 use self::core_client::CoreClient;
@@ -89,7 +92,7 @@ pub fn run(
     file: &Path,
     recovery: RecoveryOptions,
     levels: LogLevels,
-) -> Result<(), String> {
+) -> anyhow::Result<()> {
     let files = OpenFiles::raise();
     let repair = RepairOptions {
         has_peers: config.has_peers(),
@@ -145,7 +148,7 @@ struct Loaded {
 
 impl Start<'_> {
     /// Opens the directories, and adds the environment's options for what they contain.
-    async fn open(&mut self) -> Result<Opened, String> {
+    async fn open(&mut self) -> anyhow::Result<Opened> {
         let open = |options| shell::open(options, &self.channel.0, &self.thread);
         let opened = match open(self.directories.clone()).await? {
             Ok(opened) => opened,
@@ -154,8 +157,7 @@ impl Start<'_> {
                 variables::check_damage_accepted(fault, &dir)?;
                 self.recovery.accept_lost_log = true;
                 self.directories.repair.accept_lost_log = true;
-                let opened = open(self.directories.clone()).await?;
-                opened.map_err(|fault| fault.sentence)?
+                open(self.directories.clone()).await??
             }
         };
         variables::apply(
@@ -167,16 +169,14 @@ impl Start<'_> {
     }
 
     /// Opens the directories and the listeners, and loads the image.
-    async fn load(mut self, monitor: &Monitor) -> Result<Loaded, String> {
+    async fn load(mut self, monitor: &Monitor) -> anyhow::Result<Loaded> {
         let opened = self.open().await?;
         let (config, thread, clock) = (self.config, self.thread, self.clock);
         let (secured, brokers) = (self.logins.own, self.logins.brokers);
         let (sender, messages) = self.channel;
         let listeners = config.controller_listeners();
         let security = secured.security.clone();
-        let listening = server::bind(listeners, &config.sockets, self.files, security)
-            .await
-            .map_err(|error| error.to_string())?;
+        let listening = server::bind(listeners, &config.sockets, self.files, security).await?;
         let ports = listening.addresses();
         let ports: HashMap<String, u16> = ports
             .map(|(name, address)| (name.to_owned(), address.port()))
@@ -194,7 +194,7 @@ impl Start<'_> {
         let node = Node::new(parts);
         let dir = &config.metadata_log_dir;
         node.check_first_image()
-            .map_err(|why| format!("Cannot start with {}: {why}", dir.display()))?;
+            .with_context(|| format!("Cannot start with {}", dir.display()))?;
         let live = Arc::new(Live::new(
             Arc::clone(&secured.published),
             dir.join(PARTITION_DIR),
@@ -235,7 +235,7 @@ impl Start<'_> {
     }
 }
 
-async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> Result<(), String> {
+async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> anyhow::Result<()> {
     let Signals { mut stop, snapshot } = signals;
     let config = start.config;
     let monitor = Monitor::start(&start.logins.own)?;
@@ -263,7 +263,7 @@ async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> Result<
         }
         () = server.listener_ended() => {
             let _ = shell::stop(&sender, ended).await;
-            return Err("Stopped: a listener ended, which is a bug".to_owned());
+            bail!("Stopped: a listener ended, which is a bug");
         }
     };
     server.stop(RESPONSES_TIMEOUT).await;
@@ -272,20 +272,20 @@ async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> Result<
             tracing::info!("kraftd stopped");
             Ok(())
         }
-        Ok(End::Halted { reason, record }) => Err(describe_halt(config, &reason, record)),
-        Err(_) => Err("Stopped: the core thread panicked, which is a bug".to_owned()),
+        Ok(End::Halted { reason, record }) => Err(halt_error(config, &reason, record)),
+        Err(_) => bail!("Stopped: the core thread panicked, which is a bug"),
     }
 }
 
 /// Why the node had to stop, and the remedy if it cannot replay a committed record.
-fn describe_halt(config: &Config, reason: &str, record: Option<Offset>) -> String {
+fn halt_error(config: &Config, reason: &str, record: Option<Offset>) -> anyhow::Error {
     let Some(record) = record else {
-        return format!("Stopped to prevent damage: {reason}");
+        return anyhow!("Stopped to prevent damage: {reason}");
     };
     let dir = &config.metadata_log_dir;
     let place = place::find(&dir.join(PARTITION_DIR), record);
     let place = place.map_or_else(String::new, |place| format!(" ({place})"));
-    format!(
+    anyhow!(
         "Stopped to prevent damage: {reason}{place}. If a newer release wrote it, start that one; \
          else the log in {} is damaged or of another cluster. {RESTORE}",
         dir.display()
@@ -297,7 +297,7 @@ async fn load_image(
     config: &Config,
     opened: &Opened,
     thread: &CoreThread,
-) -> Result<FirstImage, String> {
+) -> anyhow::Result<FirstImage> {
     let newest = opened.recovered.snapshots.last().copied();
     let dir = config.metadata_log_dir.join(PARTITION_DIR);
     let bootstrap = opened.bootstrap.records.clone();
@@ -309,8 +309,7 @@ async fn load_image(
         };
         let own_log = needs_own_log
             .then(|| credentials::of_own_log(&dir, (&image, end), &bootstrap))
-            .transpose()
-            .map_err(|fault| fault.sentence)?;
+            .transpose()?;
         Ok(FirstImage {
             image,
             end,
@@ -318,7 +317,7 @@ async fn load_image(
         })
     });
     let loaded = loaded.await;
-    loaded.map_err(|_| "Loading a snapshot panicked, which is a bug")?
+    loaded.map_err(|_| anyhow!(snapshot::PANIC))?
 }
 
 /// Requests a snapshot for each signal, until the core has ended.

@@ -19,7 +19,7 @@ pub(super) struct Monitor(Option<http::Server>);
 
 impl Monitor {
     /// Opens the listener, so that probes get a response during a long start.
-    pub(super) fn start(secured: &Secured) -> Result<Self, String> {
+    pub(super) fn start(secured: &Secured) -> anyhow::Result<Self> {
         let start = |settings| http::start(settings, secured.security.clone());
         secured.http.clone().map(start).transpose().map(Self)
     }
@@ -44,7 +44,7 @@ impl Monitor {
         settings: Arc<Settings>,
         peers: PeerSettings,
         report_progress: fn(&str),
-    ) -> Result<watch::Sender<()>, String> {
+    ) -> anyhow::Result<watch::Sender<()>> {
         let (live, probed) = (Arc::clone(&core.live), Arc::clone(&core.reporter.probed));
         let running = self.serve(&live, settings, report_progress)?;
         if self.0.is_none() {
@@ -69,7 +69,7 @@ impl Monitor {
         live: &Arc<Live>,
         settings: Arc<Settings>,
         report_progress: fn(&str),
-    ) -> Result<watch::Sender<()>, String> {
+    ) -> anyhow::Result<watch::Sender<()>> {
         let (running, stop) = watch::channel(());
         tokio::spawn(systemd::notify(Arc::clone(live), stop.clone()));
         tokio::spawn(progress::report_catch_up(

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::path::Path;
 
+use anyhow::{anyhow, bail};
 use kraftd_core::controller::Settings;
 use kraftd_core::controller::brokers::register_controller::{self, Registration};
 use kraftd_core::controller::configs::policies::Policies;
@@ -44,7 +45,7 @@ pub(super) fn build(
     ports: &HashMap<String, u16>,
     clock: Clock,
     recovery: Option<RecoveryOptions>,
-) -> Result<Parts, String> {
+) -> anyhow::Result<Parts> {
     let mut endpoints = endpoints(config, ports);
     keep_recorded_hosts(config, opened, &mut endpoints);
     let settings = settings(config, &opened.cluster_id);
@@ -84,17 +85,17 @@ fn own_key(config: &Config, opened: &Opened) -> ReplicaKey {
 }
 
 /// Whether the quorum can have a leader. This node may be an observer.
-fn check_voters(config: &Config, opened: &Opened, voters: &[VoterNode]) -> Result<(), String> {
+fn check_voters(config: &Config, opened: &Opened, voters: &[VoterNode]) -> anyhow::Result<()> {
     let (id, directory) = (config.node_id, opened.directory_id);
     let own = own_key(config, opened);
     let dir = config.metadata_log_dir.display();
     match voters {
-        [] if config.quorum.bootstrap_servers.is_empty() => Err(format!(
+        [] if config.quorum.bootstrap_servers.is_empty() => Err(anyhow!(
             "{dir} has no voters and controller.quorum.bootstrap.servers is empty, so node {id} \
              would never find a leader: set the other controllers there. Only the first \
              controller of a new cluster is formatted with --standalone."
         )),
-        [only] if only.key.id == id && !only.key.names(own) => Err(format!(
+        [only] if only.key.id == id && !only.key.names(own) => Err(anyhow!(
             "The only voter in {dir} is node {id} with directory {}, but this is node {id} with \
              directory {}: start it with the directory of the voter.",
             base64url(only.key.directory),
@@ -109,16 +110,16 @@ fn check_voters(config: &Config, opened: &Opened, voters: &[VoterNode]) -> Resul
 ///
 /// # Errors
 /// The voter would allow every request, and its file does not ask for that.
-pub fn check_authorizer(image: &Image, is_set: bool) -> Result<(), String> {
-    match is_set || image.acls().by_id().is_empty() {
-        true => Ok(()),
-        false => Err(format!(
+pub fn check_authorizer(image: &Image, is_set: bool) -> anyhow::Result<()> {
+    if !is_set && !image.acls().by_id().is_empty() {
+        bail!(
             "The metadata has ACLs, but the file of this voter does not set {AUTHORIZER}, so any \
              user could delete topics. Set that key, super.users and \
              allow.everyone.if.no.acl.found as on the old controllers. To run without an \
              authorizer, set {AUTHORIZER} to an empty value"
-        )),
+        );
     }
+    Ok(())
 }
 
 /// The advertised endpoints of the controller listeners.
@@ -236,13 +237,14 @@ pub(super) fn retention(config: &Config) -> RetentionRules {
 ///
 /// # Errors
 /// The file cannot be read.
-pub fn settings_in(file: Option<&Path>) -> Result<Settings, String> {
-    if let Some(Ok(loaded)) = file.map(|it| config::load(it, &[])) {
+pub fn settings_in(file: Option<&Path>) -> anyhow::Result<Settings> {
+    if let Some(Ok(loaded)) = file.map(|file| config::load(file, &[])) {
         return Ok(settings(&loaded.config, ""));
     }
-    let read = config::read_texts(file, &[]);
-    let (mut texts, _) =
-        read.map_err(|all| all.iter().map(ToString::to_string).collect::<String>())?;
+
+    let (mut texts, _) = config::read_texts(file, &[]).map_err(|findings| {
+        anyhow!(findings.iter().map(ToString::to_string).collect::<String>())
+    })?;
     texts.retain(|name, text| {
         config::keys::find_prefixed(name).is_some_and(|key| key.read(text).is_ok())
     });

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
+use anyhow::{Context as _, anyhow};
 use kraftd_core::node::Event;
 use kraftd_shell::config::Config;
 use kraftd_shell::net::aside::Runtimes;
@@ -33,10 +34,10 @@ pub(super) struct Shell {
 /// Runs `serve` in a tokio runtime, while the calling thread is the core thread.
 pub(super) fn run<F: Future<Output: Send>>(
     serve: impl FnOnce(Shell) -> F + Send,
-) -> Result<F::Output, String> {
+) -> anyhow::Result<F::Output> {
     let clock = Clock::start();
     let runtimes =
-        Runtimes::start().map_err(|error| format!("Cannot start the network threads: {error}"))?;
+        Runtimes::start().context("Cannot start the network threads")?;
     let runtime = &runtimes.quorum;
     // Before everything else, because an unhandled signal ends the process.
     let signals = {
@@ -55,10 +56,10 @@ pub(super) fn run<F: Future<Output: Send>>(
         let serving = std::thread::Builder::new()
             .name("kraftd-serve".to_owned())
             .spawn_scoped(scope, serve)
-            .map_err(|error| format!("Cannot start the serving thread: {error}"))?;
+            .context("Cannot start the serving thread")?;
         work.run();
         let ended = serving.join();
-        ended.map_err(|_| "Stopped: a thread panicked, which is a bug".to_owned())
+        ended.map_err(|_| anyhow!("Stopped: a thread panicked, which is a bug"))
     });
     runtimes.stop();
     ended
@@ -86,7 +87,7 @@ pub(super) async fn open(
     options: DirectoryOptions,
     sender: &Sender<Message>,
     thread: &CoreThread,
-) -> Result<Result<Opened, StorageFault>, String> {
+) -> anyhow::Result<Result<Opened, StorageFault>> {
     tracing::info!("opening {}", options.metadata_log_dir.display());
     let completions = sender.clone();
     let notify = move |completion| {
@@ -94,7 +95,7 @@ pub(super) async fn open(
         let _ = completions.send(Message::Event(Event::Disk(completion)));
     };
     let opened = thread.run(move || directory::open(&options, notify)).await;
-    opened.map_err(|_| "Opening the directories panicked, which is a bug".to_owned())
+    opened.map_err(|_| anyhow!("Opening the directories panicked, which is a bug"))
 }
 
 /// Stops the node and waits for its end.

@@ -1,6 +1,9 @@
 //! Signals to this process.
 
+use anyhow::Context as _;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+
+const NO_SIGNALS: &str = "Cannot receive signals";
 
 /// Signals since before the start.
 pub(super) struct Signals {
@@ -19,16 +22,18 @@ pub(super) struct StopSignals {
 
 impl Signals {
     /// Must be called inside a tokio runtime.
-    pub(super) fn listen() -> Result<Self, String> {
+    pub(super) fn listen() -> anyhow::Result<Self> {
         let listen =
-            |kind| signal(kind).map_err(|error| format!("Cannot receive signals: {error}"));
+            |kind| signal(kind).context(NO_SIGNALS);
         let hangup = SignalKind::hangup();
         // As in Java, `nohup` keeps its effect.
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let hangup = match is_ignored(&status, hangup) {
-            true => None,
-            false => Some(listen(hangup)?),
+        let hangup = if is_ignored(&status, hangup) {
+            None
+        } else {
+            Some(listen(hangup)?)
         };
+
         // A JVM survives this request for a thread dump, which `jstack` and `jcmd` send too. The
         // handler stays after the drop.
         if kraftd_shell::config::jvm::command_line().is_some() {
@@ -64,12 +69,11 @@ impl StopSignals {
 
 /// Lets a signal to stop end the process with exit code 1, after `clean_up`. Once a node has run,
 /// these signals no longer have their default effect.
-pub fn exit_on_stop(clean_up: impl FnOnce() + Send + 'static) -> Result<(), String> {
-    let failed = |error| format!("Cannot receive signals: {error}");
+pub fn exit_on_stop(clean_up: impl FnOnce() + Send + 'static) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(failed)?;
+        .context(NO_SIGNALS)?;
     let mut signals = runtime.block_on(async { Signals::listen() })?;
     let wait = move || {
         runtime.block_on(signals.stop.received());
@@ -79,7 +83,7 @@ pub fn exit_on_stop(clean_up: impl FnOnce() + Send + 'static) -> Result<(), Stri
     std::thread::Builder::new()
         .spawn(wait)
         .map(drop)
-        .map_err(failed)
+        .context(NO_SIGNALS)
 }
 
 /// Whether the process was started with a signal ignored. In `status`, see proc(5), `SigIgn` is a

@@ -1,20 +1,24 @@
 //! Loads the image of a snapshot file.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::mpsc::Sender;
 
+use kraftd_shell::storage::named::NamedPath;
+use anyhow::{Context as _, anyhow};
 use kraftd_core::disk::StoredSnapshot;
 use kraftd_core::image::Image;
 use kraftd_core::image::replayer::{BadRecord, Incomplete, OnFault, Replayer, Visitor};
 use kraftd_core::node::{Event, Loaded};
-use kraftd_core::records::{Record, VersionedRecord};
+use kraftd_core::records::{DecodeError, Record, VersionedRecord};
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 use kraftd_shell::storage::reader::read_ahead;
 use kraftd_shell::storage::snapshot::{self, SnapshotFile};
 
 use super::message::Message;
 use super::progress::Loading;
+
+pub(super) const PANIC: &str = "Loading a snapshot panicked, which is a bug";
 
 /// Loads snapshots on another thread and notifies the core.
 #[derive(Clone)]
@@ -34,17 +38,16 @@ impl Loader {
             let loaded = catch_unwind(AssertUnwindSafe(|| {
                 load_whole(&loader.dir, id, loader.skips)
             }));
-            let bug = || Err("Loading a snapshot panicked, which is a bug".to_owned());
-            loader.notify(loaded.unwrap_or_else(|_| bug()));
+            loader.notify(loaded.unwrap_or_else(|_| Err(anyhow!(PANIC))));
         });
         if let Err(error) = spawned {
-            self.notify(Err(format!(
-                "Cannot start a thread to load a snapshot: {error}"
-            )));
+            self.notify(Err(error).context("Cannot start a thread to load a snapshot"));
         }
     }
 
-    fn notify(&self, loaded: Result<Loaded, String>) {
+    fn notify(&self, loaded: anyhow::Result<Loaded>) {
+        // The core only logs the error.
+        let loaded = loaded.map_err(|error| format!("{error:#}"));
         let event = Event::SnapshotLoaded(loaded.map(Box::new));
         // The core may have ended.
         let _ = self.core.send(Message::Event(event));
@@ -56,9 +59,15 @@ impl Loader {
 ///
 /// # Errors
 /// The file and what is wrong with it. With `skips`, records that cannot be applied are counted.
-pub fn load_whole(dir: &Path, id: OffsetAndEpoch, skips: bool) -> Result<Loaded, String> {
-    let file = SnapshotFile::open(&snapshot::path(dir, id)).map_err(|fault| fault.sentence)?;
-    let summary = file.verify().map_err(|fault| fault.sentence)?;
+pub fn load_whole<'a>(
+    dir: impl Into<NamedPath<'a>>,
+    id: OffsetAndEpoch,
+    skips: bool,
+) -> anyhow::Result<Loaded> {
+    let dir = dir.into();
+    let path = snapshot::path(dir.path, id);
+    let file = SnapshotFile::open(&path)?.named(dir.name_of(&path));
+    let summary = file.verify()?;
     let (image, incomplete) = load(dir, id, skips)?;
     Ok(Loaded {
         stored: StoredSnapshot {
@@ -77,7 +86,7 @@ pub fn load_whole(dir: &Path, id: OffsetAndEpoch, skips: bool) -> Result<Loaded,
 struct Decoded {
     /// Of the batch in the file.
     position: u64,
-    records: Vec<(Offset, Result<Record, String>)>,
+    records: Vec<(Offset, Result<Record, DecodeError>)>,
 }
 
 /// Replays the snapshot `id` of the partition's directory from the empty image. A second thread
@@ -85,25 +94,31 @@ struct Decoded {
 ///
 /// # Errors
 /// The file and the record that is unknown or invalid. With `skips`, such records are only counted.
-pub(super) fn load(
-    dir: &Path,
+pub(super) fn load<'a>(
+    dir: impl Into<NamedPath<'a>>,
     id: OffsetAndEpoch,
     skips: bool,
-) -> Result<(Image, Option<Incomplete>), String> {
-    let path = snapshot::path(dir, id);
-    let file = SnapshotFile::open(&path).map_err(|fault| fault.sentence)?;
-    let (mut batches, mut end, mut loading) = (file.batches(), 0, Loading::start(file.bytes()));
+) -> anyhow::Result<(Image, Option<Incomplete>)> {
+    let dir = dir.into();
+    let path = snapshot::path(dir.path, id);
+    let name = dir.name_of(&path);
+    let file = SnapshotFile::open(&path)?.named(name.clone());
+    let file_name = || name.display().to_string();
+
+    let mut batches = file.batches();
+    let mut end = 0;
+    let mut loading = Loading::start(file.bytes());
     let mut replayer = Replayer::empty(if skips { OnFault::Skip } else { OnFault::Stop });
     let decode = |decoded: &mut Decoded| {
         decoded.records.clear();
         // Batches follow one another without a gap.
         decoded.position = end;
-        let Some(batch) = batches.next().transpose().map_err(|fault| fault.sentence)? else {
+        let Some(batch) = batches.next().transpose()? else {
             return Ok(false);
         };
         end += batch.size() as u64;
         for record in batch.records().take_while(|_| !batch.is_control()) {
-            let record = record.map_err(|fault| format!("{}: {fault}", path.display()))?;
+            let record = record.with_context(file_name)?;
             let value = record.value.as_deref().unwrap_or_default();
             decoded.records.push((record.offset, decode_record(value)));
         }
@@ -111,22 +126,18 @@ pub(super) fn load(
     };
     read_ahead(decode, |batch| {
         loading.at(batch.position, replayer.image().partition_count());
-        replay(&mut replayer, batch, id.offset.prev())
-            .map_err(|why| format!("{}: {why}", path.display()))
+        replay(&mut replayer, batch, id.offset.prev()).with_context(file_name)
     })?;
     let incomplete = replayer.incomplete().cloned();
     Ok((replayer.into_image(), incomplete))
 }
 
-fn decode_record(value: &[u8]) -> Result<Record, String> {
-    let decoded = VersionedRecord::decode(value).map_err(|fault| fault.to_string())?;
-    match decoded.record.is_transaction_mark() {
-        true => Err(format!(
-            "{} is invalid in a snapshot, which has only complete transactions",
-            decoded.record.name()
-        )),
-        false => Ok(decoded.record),
+fn decode_record(value: &[u8]) -> Result<Record, DecodeError> {
+    let decoded = VersionedRecord::decode(value)?;
+    if decoded.record.is_transaction_mark() {
+        return Err(DecodeError::TransactionInSnapshot(decoded.record.name()));
     }
+    Ok(decoded.record)
 }
 
 /// The number of a record in the snapshot, where all records have the same offset.
@@ -138,7 +149,7 @@ impl Visitor for Numbered {
     }
 }
 
-fn replay(replayer: &mut Replayer, batch: &Decoded, offset: Offset) -> Result<(), String> {
+fn replay(replayer: &mut Replayer, batch: &Decoded, offset: Offset) -> anyhow::Result<()> {
     replayer.in_runs(
         &batch.records,
         |(_, record)| Some((record.as_ref().ok()?, offset)),
@@ -146,7 +157,7 @@ fn replay(replayer: &mut Replayer, batch: &Decoded, offset: Offset) -> Result<()
             let replayed = replayer.visit(record.as_ref(), offset, &mut Numbered(*number));
             replayed.map_err(|bad| {
                 let (position, why) = (batch.position, bad.cause);
-                format!("record {number} of the snapshot, in the batch at byte {position}: {why}")
+                anyhow!("record {number} of the snapshot, in the batch at byte {position}: {why}")
             })
         },
     )
@@ -183,7 +194,8 @@ mod tests {
             writer.finish().unwrap();
             match load(dir.path(), id, false) {
                 Ok(_) => assert!(allowed),
-                Err(sentence) => {
+                Err(error) => {
+                    let sentence = format!("{error:#}");
                     assert!(!allowed, "{sentence}");
                     assert!(sentence.contains("is invalid in a snapshot"), "{sentence}");
                 }
@@ -213,7 +225,8 @@ mod tests {
                 bytes[at] ^= mask;
                 std::fs::write(&path, &bytes).unwrap();
                 // No checksum covers the epoch of a batch, but the file's name has it, too.
-                let sentence = load(dir.path(), id, false).expect_err("must be refused");
+                let error = load(dir.path(), id, false).expect_err("must be refused");
+                let sentence = format!("{error:#}");
                 assert!(sentence.contains(path.to_str().unwrap()), "{sentence}");
                 assert!(!sentence.contains('\n'), "{sentence}");
             }

@@ -368,6 +368,7 @@ impl Voters {
 fn load(host: &Host<()>, id: OffsetAndEpoch) -> Result<Loaded, String> {
     let _mounted = host.disk.memory.mount();
     kraftd::runtime::load_snapshot(&crate::disk::partition(), id, false)
+        .map_err(|error| format!("{error:#}"))
 }
 
 /// Java's brokers and voters connect to the address that a leader names. Afterwards the request

@@ -97,7 +97,8 @@ impl World {
     /// Loads a snapshot file of this node as the product does, and compares it with the log.
     pub(super) fn load(&self, at: usize, id: OffsetAndEpoch) -> Result<Loaded, String> {
         let _mounted = self.hosts[at].disk.memory.mount();
-        let loaded = kraftd::runtime::load_snapshot(&crate::disk::partition(), id, false)?;
+        let loaded = kraftd::runtime::load_snapshot(&crate::disk::partition(), id, false)
+            .map_err(|error| format!("{error:#}"))?;
         self.laws.committed.holds("a snapshot", id);
         self.laws
             .images

@@ -11,7 +11,7 @@ use kraftd_common::reason::Reason;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::Image;
 use kraftd_core::types::format::{examples, form};
-use kraftd_core::types::{NodeId, Uuid};
+use kraftd_core::types::{ErrorCode, NodeId, Uuid};
 use kraftd_diagnosis::facts::broker::{self, BrokerFacts};
 use kraftd_diagnosis::facts::settings;
 use kraftd_diagnosis::plan::Space;
@@ -45,6 +45,17 @@ pub(crate) struct Brokers {
     pub(crate) notes: Vec<String>,
 }
 
+/// Why a bootstrap server that responds is of no use. The message follows its address.
+#[derive(Debug, thiserror::Error)]
+enum UnusableBroker {
+    #[error("is a controller: pass it with --bootstrap-controller")]
+    Controller,
+    #[error("does not list the brokers: {0}")]
+    Refused(ErrorCode),
+    #[error("belongs to a cluster that uses ZooKeeper, not KRaft")]
+    ZooKeeper,
+}
+
 /// Asks the first of `servers` that responds, and then all brokers that it lists.
 pub(crate) async fn query(
     settings: &PeerSettings,
@@ -53,7 +64,8 @@ pub(crate) async fn query(
     let (mut reasons, mut is_refused) = (Vec::new(), false);
     for address in servers {
         match query_at(settings, address).await {
-            Ok(found) => return found.map_err(|why| format!("{address} {why}").into()),
+            Ok(Ok(found)) => return Ok(found),
+            Ok(Err(why)) => return Err(FailureKind::Invalid.with(format!("{address} {why}"))),
             Err(error) => {
                 is_refused |= error.is_rejection;
                 let why = explain_broker(settings, address, error).await;
@@ -65,9 +77,10 @@ pub(crate) async fn query(
         "Cannot query a broker of --bootstrap-server at {}",
         reasons.join("; at ")
     );
-    let kind = match is_refused {
-        true => FailureKind::Denied,
-        false => FailureKind::Unreachable,
+    let kind = if is_refused {
+        FailureKind::Denied
+    } else {
+        FailureKind::Unreachable
     };
     Err(kind.with(text))
 }
@@ -75,22 +88,22 @@ pub(crate) async fn query(
 async fn query_at(
     settings: &PeerSettings,
     address: &HostPort,
-) -> Result<Result<Brokers, String>, PeerError> {
+) -> Result<Result<Brokers, UnusableBroker>, PeerError> {
     let mut connection = Connection::open(settings, address).await?;
     if connection.is_controller() {
         return Ok(Err(
-            "is a controller: pass it with --bootstrap-controller".to_owned()
+            UnusableBroker::Controller
         ));
     }
     let cluster = connection.describe_cluster().await;
     if cluster.is_err() && connection.has_zookeeper() {
         return Ok(Err(
-            "belongs to a cluster that uses ZooKeeper, not KRaft".to_owned()
+            UnusableBroker::ZooKeeper
         ));
     }
     let cluster = match cluster? {
         Ok(cluster) => cluster,
-        Err(code) => return Ok(Err(format!("does not list the brokers: {code}"))),
+        Err(code) => return Ok(Err(UnusableBroker::Refused(code))),
     };
     let pool = Arc::new(Pool::once(settings.clone(), cluster.id.clone(), None));
     let all = at_each(listed(&cluster.controllers), |to| {

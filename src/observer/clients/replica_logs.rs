@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use anyhow::{Context as _, anyhow};
 use kraftd_core::image::{Broker, FoundPartition, Image};
 use kraftd_core::records::Endpoint;
 use kraftd_core::types::log_end::{NoLogEnd, QueriedPartition, QueryFailure};
@@ -47,7 +48,7 @@ impl<'a> Listener<'a> {
         Self::First(settings.protocol())
     }
 
-    fn of(&self, broker: &Broker) -> Result<HostPort, String> {
+    fn of(&self, broker: &Broker) -> anyhow::Result<HostPort> {
         let mut all = broker.endpoints.iter();
         let (found, name) = match *self {
             Self::Named(name) => (all.find(|it| it.name == name), name),
@@ -55,7 +56,7 @@ impl<'a> Listener<'a> {
         };
         found
             .map(address_of)
-            .ok_or_else(|| format!("it has no {name} listener"))
+            .with_context(|| format!("it has no {name} listener"))
     }
 }
 
@@ -137,7 +138,7 @@ impl Brokers<'_> {
 async fn of_broker(
     settings: PeerSettings,
     NodeId(id): NodeId,
-    mut recipient: Result<Recipient, String>,
+    mut recipient: anyhow::Result<Recipient>,
     partitions: Vec<QueriedPartition>,
 ) -> Answers {
     let (mut answers, deadline) = (Answers::new(), Instant::now() + RETRY_TIME);
@@ -165,11 +166,11 @@ async fn of_broker(
                 rest = later;
             }
             Err(QueryFailure::Failed(_)) if may_retry => sleep(RETRY_PAUSE).await,
-            Err(why) => recipient = Err(why.to_string()),
+            Err(why) => recipient = Err(anyhow!("{why}")),
         }
     }
     if let Err(why) = recipient {
-        let failure = std::iter::repeat(Err(why.into()));
+        let failure = std::iter::repeat(Err(format!("{why:#}").into()));
         answers.extend(rest.iter().map(key).zip(failure));
     }
     answers

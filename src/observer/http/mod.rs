@@ -29,6 +29,7 @@ mod workers;
 
 use std::sync::Arc;
 
+use anyhow::anyhow;
 use arc_swap::ArcSwapOption;
 use kraftd_shell::server::security::Security;
 use tokio::runtime::{Builder, Runtime};
@@ -55,12 +56,12 @@ pub struct Server {
 /// PLAIN users and the certificates of the other listeners.
 ///
 /// # Errors
-/// A sentence: the port cannot be opened.
-pub fn start(settings: Settings, security: Security) -> Result<Server, String> {
+/// The port cannot be opened.
+pub fn start(settings: Settings, security: Security) -> anyhow::Result<Server> {
     let address = settings.address.clone();
     let describe = |error| {
         let (host, port) = (&address.host, address.port);
-        format!(
+        anyhow!(
             "Cannot open HTTP on {host}:{port} ({error}); stop a node that still runs there, or \
              set another address with --http or kraftd.http.listener, which also replace the port \
              of a metrics exporter"

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use kraftd_shell::auth::oauth::{HttpUrl, Trust};
 use kraftd_shell::config::HostPort;
 use kraftd_shell::net::http::{Call, Client, load_tls};
@@ -25,9 +26,9 @@ impl Probe {
         listener: &str,
         path: &str,
         settings: BTreeMap<String, String>,
-    ) -> Result<Self, String> {
+    ) -> anyhow::Result<Self> {
         let address = Address::parse(listener)
-            .ok_or_else(|| format!("'{listener}' is not [http://|https://]HOST:PORT"))?;
+            .with_context(|| format!("'{listener}' is not [http://|https://]HOST:PORT"))?;
         let url = HttpUrl {
             is_tls: address.is_https,
             host: reachable(&address.host),
@@ -51,18 +52,18 @@ impl Probe {
     }
 
     /// The JSON document of the response.
-    pub fn send(&self) -> Result<Value, String> {
+    pub fn send(&self) -> anyhow::Result<Value> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
-            .build();
-        let runtime = runtime.map_err(|error| error.to_string())?;
+            .build()?;
         let response = runtime.block_on(self.client.send(&self.url, Call::default()));
         // Does not wait for a name lookup that timed out.
         runtime.shutdown_background();
+
         let response = response?;
         let body = serde_json::from_slice(&response.body).ok();
-        body.filter(|it: &Value| it.get("reason").is_some())
-            .ok_or_else(|| {
+        body.filter(|body: &Value| body.get("reason").is_some())
+            .with_context(|| {
                 format!(
                     "{}: the response ({}) is not a health check",
                     self.url, response.status

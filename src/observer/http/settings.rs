@@ -7,7 +7,7 @@ use hyper::http::uri::Authority;
 use kraftd_core::controller::security::authorize::AuthorizerRules;
 use kraftd_core::types::{SecurityProtocol, quote};
 use kraftd_diagnosis::acceptance::{self, Acceptance};
-use kraftd_shell::config::{Config, Finding, Scope, Severity, jvm};
+use kraftd_shell::config::{Config, Finding, FindingKind, Scope, Severity, jvm};
 use kraftd_shell::net::Tls;
 
 use super::RuleFile;
@@ -114,6 +114,8 @@ fn acceptance(global: &Scope) -> Result<Arc<Acceptance>, Vec<Finding>> {
     let text = global.text(acceptance::KEY).unwrap_or_default();
     text.parse::<Acceptance>().map(Arc::new).map_err(|why| {
         vec![Finding {
+            kind: FindingKind::Value,
+            origin: None,
             severity: Severity::Error,
             key: acceptance::KEY.to_owned(),
             value: Some(quote(&text)),
@@ -162,20 +164,25 @@ impl Settings {
             return Ok((None, Vec::new()));
         };
         let finding = |severity, key: &str, rule: &str, fix: &str| Finding {
+            kind: FindingKind::Value,
+            origin: None,
             severity,
             key: key.to_owned(),
             value: Some(quote(&global.text(key).unwrap_or_else(|| text.clone()))),
             rule: rule.to_owned(),
             fix: fix.to_owned(),
         };
+
+        // One run reports all errors, so each failure also has those of `kraftd.ignore`.
+        let acceptance = acceptance(&global);
+        let with_others = |mut findings: Vec<Finding>| {
+            findings.extend(acceptance.as_ref().err().into_iter().flatten().cloned());
+            findings
+        };
         let Some(address) = Address::parse(&text) else {
             let fix = "write [http://|https://]HOST:PORT, for example 127.0.0.1:9404";
-            return Err(vec![finding(
-                Severity::Error,
-                origin,
-                "is not an address",
-                fix,
-            )]);
+            let invalid = finding(Severity::Error, origin, "is not an address", fix);
+            return Err(with_others(vec![invalid]));
         };
         let (mut tls, mut findings) = (None, Vec::new());
         if address.is_https {
@@ -183,11 +190,16 @@ impl Settings {
                 let rule = "means HTTPS, which needs valid TLS settings";
                 let fix = "correct them, or start the address with http:// to serve only what \
                            kraftd.http.anonymous allows";
-                findings.insert(0, finding(Severity::Error, origin, rule, fix));
-                findings
+                let summary = Finding {
+                    kind: FindingKind::Tls,
+                    ..finding(Severity::Error, origin, rule, fix)
+                };
+                findings.insert(0, summary);
+                with_others(findings)
             })?;
             (tls, findings) = (Some(loaded.0), loaded.1);
         }
+
         let anonymous = match global.text(ANONYMOUS).as_deref() {
             Some("all") => Level::All,
             Some("metrics") => Level::Metrics,
@@ -209,7 +221,7 @@ impl Settings {
                     .text("kraftd.http.cluster.name")
                     .filter(|it| !it.is_empty()),
                 assumed_rules: assumed_rules(&global),
-                acceptance: acceptance(&global)?,
+                acceptance: acceptance?,
                 rule_file: rule_file(&mut findings),
                 tls,
             }),

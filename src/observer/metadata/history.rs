@@ -1,13 +1,13 @@
 //! The events of all the log that a source has, across its snapshots.
 
 use std::ops::ControlFlow;
-use std::path::Path;
 
+use kraftd_shell::storage::named::NamedPath;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::Image;
 use kraftd_core::image::replayer::{Admission, BadRecord, OnFault, Replayer, Visitor};
 use kraftd_core::records::batch::Batch;
-use kraftd_core::records::{Record, VersionedRecord};
+use kraftd_core::records::{DecodeError, Record, VersionedRecord};
 use kraftd_core::types::Offset;
 use kraftd_shell::storage::reader::{Replay, Target, read_ahead};
 
@@ -94,15 +94,15 @@ pub type Sink<'s> = &'s mut dyn FnMut(Vec<Event>) -> ControlFlow<()>;
 ///
 /// # Errors
 /// As [`past::load`].
-pub fn read(
-    path: &Path,
+pub fn read<'a>(
+    path: impl Into<NamedPath<'a>>,
     span: Span<'_>,
     sink: Sink<'_>,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<History, Failure> {
     let since = span.since.map_or(Target::Offset(Offset::ZERO), |it| it.0);
     let (target, mut start) = (span.end.map_or(Target::Newest, Target::Offset), None);
-    let end = past::load_with(path, since, target, |replay| {
+    let end = past::load_with(path.into(), since, target, |replay| {
         start = Start::of(replay);
         follow(replay, span, sink, progress)
     })?;
@@ -179,7 +179,7 @@ pub(super) fn load_checkpoint(
 /// The records of a batch, with the bytes that were read up to them.
 #[derive(Default)]
 struct Decoded {
-    records: Vec<Result<VersionedRecord, String>>,
+    records: Vec<Result<VersionedRecord, DecodeError>>,
     done_bytes: u64,
 }
 

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use kraftd_shell::storage::named::NamedPath;
 use kraftd_common::Failure;
 use kraftd_core::types::Offset;
 use kraftd_diagnosis::Timeline;
@@ -13,6 +14,8 @@ use super::timeline;
 
 pub enum Origin {
     Files(PathBuf),
+    /// The backup `name`, while it is unpacked in `dir`.
+    Unpacked { dir: PathBuf, name: PathBuf },
     /// A copy, which is deleted with this value.
     Cluster {
         servers: String,
@@ -27,15 +30,23 @@ type Progress<'a> = &'a mut dyn FnMut(u64, u64);
 impl Origin {
     pub fn path(&self) -> &Path {
         match self {
-            Self::Files(path) => path,
+            Self::Files(path) | Self::Unpacked { dir: path, .. } => path,
             Self::Cluster { dir, .. } => dir.path(),
+        }
+    }
+
+    /// What the user has typed, for messages.
+    pub fn name(&self) -> &Path {
+        match self {
+            Self::Files(name) | Self::Unpacked { name, .. } => name,
+            Self::Cluster { servers, .. } => Path::new(servers),
         }
     }
 
     /// The last offset that a cluster has committed.
     pub const fn committed(&self) -> Option<Offset> {
         match self {
-            Self::Files(_) => None,
+            Self::Files(_) | Self::Unpacked { .. } => None,
             Self::Cluster { committed, .. } => Some(*committed),
         }
     }
@@ -80,20 +91,22 @@ impl Origin {
     /// The files of a copy do not show how far the cluster has committed.
     fn read_past(
         &self,
-        read: impl FnOnce(&Path) -> Result<Past, Failure>,
+        read: impl FnOnce(NamedPath<'_>) -> Result<Past, Failure>,
     ) -> Result<Past, Failure> {
         let mut past = self.read(read)?;
         past.provenance.committed = self.committed().or(past.provenance.committed);
         Ok(past)
     }
 
-    /// Calls `read` with the files, those in a backup too. Errors name what the user typed.
-    pub fn read<T>(&self, read: impl FnOnce(&Path) -> Result<T, Failure>) -> Result<T, Failure> {
-        archive::with_unpacked(self.path(), read).map_err(|failure| match self {
-            Self::Files(_) => failure,
-            Self::Cluster { servers, .. } => {
-                failure.naming(&self.path().to_string_lossy(), servers)
-            }
-        })
+    /// Calls `read` with the files, those in a backup too, and with the name for its messages.
+    pub fn read<T, E: From<Failure>>(
+        &self,
+        read: impl FnOnce(NamedPath<'_>) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let files = NamedPath {
+            path: self.path(),
+            name: self.name(),
+        };
+        archive::with_unpacked(files, read)
     }
 }

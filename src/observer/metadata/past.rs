@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use kraftd_shell::storage::named::NamedPath;
 use jiff::civil;
 use jiff::tz::TimeZone;
 use kraftd_common::{Failure, FailureKind};
@@ -39,26 +40,40 @@ const FIRST_MS: i64 = 1_000_000_000_000;
 const END_MS: i64 = 253_402_300_800_000;
 const DAY_MS: i64 = 86_400_000;
 
+/// Why a text is no point in time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ParseAtError {
+    #[error("offsets begin at 0")]
+    Negative,
+    #[error("too large for an offset or a time")]
+    TooLarge,
+    #[error(
+        "neither an offset nor a time such as 2026-01-31T12:00:00Z, 2026-01-31 or 12:00, nor an \
+         age such as 90s, 5m, 1h or 2d"
+    )]
+    UnknownFormat,
+}
+
 /// Parses a point in time: an offset (also `1,510`), milliseconds since 1970, an ISO-8601 time or
 /// date (UTC without a zone), a time within the last day (`21:55`), or an age (`90s`, `2d`).
-pub fn parse_at(text: &str) -> Result<At, Failure> {
+pub fn parse_at(text: &str) -> Result<At, ParseAtError> {
     parse(text, Timestamp(jiff::Timestamp::now().as_millisecond()))
 }
 
 /// [`parse_at`] for the point after which changes are wanted; -1 precedes the log.
-pub fn parse_after(text: &str) -> Result<At, Failure> {
+pub fn parse_after(text: &str) -> Result<At, ParseAtError> {
     match text {
         "-1" => Ok(At(Target::Offset(Offset(-1)))),
         _ => parse_at(text),
     }
 }
 
-fn parse(text: &str, now: Timestamp) -> Result<At, Failure> {
+fn parse(text: &str, now: Timestamp) -> Result<At, ParseAtError> {
     let digits = text.replace(',', "").parse::<i64>().ok();
     if let Some(value) = digits.filter(|it| !text.contains(',') || number(it) == text) {
         return match value {
-            ..0 => Err("offsets begin at 0".into()),
-            END_MS.. => Err("too large for an offset or a time".into()),
+            ..0 => Err(ParseAtError::Negative),
+            END_MS.. => Err(ParseAtError::TooLarge),
             FIRST_MS.. => Ok(At(Target::Time(Timestamp(value)))),
             _ => Ok(At(Target::Offset(Offset(value)))),
         };
@@ -66,11 +81,7 @@ fn parse(text: &str, now: Timestamp) -> Result<At, Failure> {
     let time = parse_age(text).map(|ms| now.0.saturating_sub(ms).max(0));
     match time.or_else(|| parse_time(text.trim_end_matches(" UTC"), now)) {
         Some(ms) => Ok(At(Target::Time(Timestamp(ms)))),
-        None => Err(
-            "neither an offset nor a time such as 2026-01-31T12:00:00Z, 2026-01-31 or \
-                     12:00, nor an age such as 90s, 5m, 1h or 2d"
-                .into(),
-        ),
+        None => Err(ParseAtError::UnknownFormat),
     }
 }
 
@@ -113,7 +124,7 @@ pub struct Start {
 
 impl Start {
     /// Of the files at `path`; `None` if they have no records or cannot be read.
-    pub fn read(path: &Path) -> Option<Self> {
+    pub fn read<'a>(path: impl Into<NamedPath<'a>>) -> Option<Self> {
         Self::of(&Source::open(path).ok()?.replay(Target::Newest).ok()?)
     }
 
@@ -179,7 +190,7 @@ impl Past {
                 self.lacks_records |= loss.lacks_records;
                 self.notes.push(loss.what);
             }
-            Err(note) => self.notes.push(note),
+            Err(error) => self.notes.push(error.to_string()),
         }
     }
 }
@@ -188,12 +199,12 @@ impl Past {
 ///
 /// # Errors
 /// One sentence: there are no files, they do not reach that far, or they cannot be read.
-pub fn load(
-    path: &Path,
+pub fn load<'a>(
+    path: impl Into<NamedPath<'a>>,
     At(target): At,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Past, Failure> {
-    load_past_levels(path, At(target), progress)?.known()
+    load_past_levels(path.into(), At(target), progress)?.known()
 }
 
 impl Past {
@@ -213,13 +224,13 @@ impl Past {
 
 /// [`load`] for a diagnosis, which continues past an unknown feature level.
 pub(super) fn load_past_levels(
-    path: &Path,
+    path: NamedPath<'_>,
     At(target): At,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Past, Failure> {
     let mut unknown_level = None;
     let past = load_with(path, Target::Newest, target, |replay| {
-        let replayer = replay_all(path, replay, progress)?;
+        let replayer = replay_all(path.name, replay, progress)?;
         unknown_level = replayer
             .incomplete()
             .and_then(|skipped| skipped.reasons.last().cloned());
@@ -233,12 +244,12 @@ pub(super) fn load_past_levels(
 
 /// [`load`] with the image that `read` builds; see [`Source::replay_since`].
 pub(super) fn load_with(
-    path: &Path,
+    path: NamedPath<'_>,
     since: Target,
     target: Target,
     read: impl FnOnce(&mut Replay<'_>) -> Result<Image, Failure>,
 ) -> Result<Past, Failure> {
-    let location = Location::of(path);
+    let location = Location::of(path.path);
     // Read before the log is opened, because a running process can commit more meanwhile.
     let mark = commit_file::read(&location.partition.join(COMMIT_FILE));
     let mark = mark.ok().flatten().map(|mark| mark.commit.offset);
@@ -322,7 +333,7 @@ struct Decoded {
 }
 
 fn replay_all(
-    path: &Path,
+    name: &Path,
     replay: &mut Replay<'_>,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Replayer, Failure> {
@@ -349,7 +360,7 @@ fn replay_all(
         replayed.map_err(|bad| {
             FailureKind::Unreadable.with(format!(
                 "{}: {bad}{begin}; `kraftd fsck` shows which file is wrong.",
-                path.display()
+                name.display()
             ))
         })?;
         progress(total_bytes, decoded.done_bytes);

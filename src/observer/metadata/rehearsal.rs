@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use kraftd_shell::storage::named::NamedPath;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::Settings;
 use kraftd_core::controller::rehearsal::{Counts, Difference, Rehearsal, Report};
@@ -26,12 +27,13 @@ pub fn silently<T>(work: impl FnOnce() -> T) -> T {
 ///
 /// # Errors
 /// As [`past::load`].
-pub fn read(
-    path: &Path,
+pub fn read<'a>(
+    path: impl Into<NamedPath<'a>>,
     end: Option<Offset>,
     settings: &Settings,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<(Rehearsal, Past), Failure> {
+    let path = path.into();
     let mut rehearsal = None;
     let (since, target) = (
         Target::Offset(Offset::ZERO),
@@ -51,7 +53,7 @@ pub fn read(
         }
         Ok(Image::empty())
     })?;
-    if oldest_start(path).is_some_and(|it| it < first) {
+    if oldest_start(path.path).is_some_and(|it| it < first) {
         past.lacks_records = true;
         (past.notes).push(format!(
             "the log before offset {first} cannot be read: see `kraftd fsck`"

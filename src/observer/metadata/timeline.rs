@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use kraftd_shell::storage::named::NamedPath;
 use kraftd_common::Failure;
 use kraftd_core::node::Published;
 use kraftd_core::types::Offset;
@@ -19,7 +20,7 @@ const READS_MAX: usize = 8;
 ///
 /// # Errors
 /// One sentence: the files cannot be read.
-pub fn read(path: &Path, until: Offset) -> Result<Timeline, Failure> {
+pub fn read<'a>(path: impl Into<NamedPath<'a>>, until: Offset) -> Result<Timeline, Failure> {
     let source = Source::open(path)?;
     let mut timeline = Timeline::default();
     for item in source.walk_log() {

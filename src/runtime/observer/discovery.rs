@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use anyhow::bail;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::raft::CallFault;
 use kraftd_core::types::ErrorCode;
@@ -110,7 +111,7 @@ async fn describe(
 
 impl Observer {
     /// A service may start before its cluster, or during an outage.
-    pub(super) async fn await_broker(&mut self, monitor: &Monitor) -> Result<(), Failure> {
+    pub(super) async fn await_broker(&mut self, monitor: &Monitor) -> anyhow::Result<()> {
         let Some(entrance) = self.brokers.as_mut().filter(|entrance| entrance.is_awaited) else {
             return Ok(());
         };
@@ -120,10 +121,10 @@ impl Observer {
         let found = loop {
             let failure = match brokers::query(&client.settings, &client.servers).await {
                 Ok(found) => break found,
-                Err(failure) if failure.kind == FailureKind::Invalid => return Err(failure),
+                Err(failure) if failure.kind == FailureKind::Invalid => bail!(failure),
                 Err(failure) => failure,
             };
-            let why = format!("{WAITING}. {}", client.reword(&failure.text));
+            let why = format!("{WAITING}. {failure}");
             if why != last {
                 tracing::warn!("{why}; trying again");
                 monitor.set_obstacle(Some(&why));
@@ -154,7 +155,7 @@ impl Observer {
         monitor: &Monitor,
         standby: Option<&Standby>,
         why_hidden: Option<Failure>,
-    ) -> Result<String, Failure> {
+    ) -> anyhow::Result<String> {
         if let Some(why) = why_hidden {
             standby
                 .filter(|_| !self.needs_log())
@@ -170,10 +171,7 @@ impl Observer {
             .await_controller(home, stored.as_ref(), monitor, standby)
             .await?;
         if let Some(other) = self.cluster_id.as_ref().filter(|given| **given != id) {
-            return Err(format!(
-                "The controllers are of cluster {id}, but --cluster-id is {other}"
-            )
-            .into());
+            bail!("The controllers are of cluster {id}, but --cluster-id is {other}");
         }
         self.check_copy(stored.as_ref(), &id)?;
         let servers = &mut self.client.config.quorum.bootstrap_servers;
@@ -194,7 +192,7 @@ impl Observer {
         stored: Option<&String>,
         monitor: &Monitor,
         standby: Option<&Standby>,
-    ) -> Result<(String, Vec<HostPort>), Failure> {
+    ) -> anyhow::Result<(String, Vec<HostPort>)> {
         let known = self.cluster_id.as_ref().or(stored);
         let must_fetch = self.copies_once || (standby.is_some() && known.is_some());
         let (mut attempts, mut pause) = (0_u64, PAUSE);
@@ -213,7 +211,7 @@ impl Observer {
                     entrances.retain(|address| !advertised.contains(address));
                     return Ok((cluster.id, advertised));
                 }
-                Err((obstacle, why)) => (obstacle, client.reword(&why)),
+                Err(failed) => failed,
             };
             // A stored copy shows the last state during an outage of the controllers.
             let is_closed = obstacle <= Obstacle::FetchDenied
@@ -229,15 +227,15 @@ impl Observer {
             match (obstacle, known) {
                 _ if standby.is_some() && attempts == 0 => tracing::info!("{why}; trying again"),
                 _ if standby.is_some() => {}
-                (Obstacle::WrongPort, _) => return Err(FailureKind::Unreachable.with(why)),
+                (Obstacle::WrongPort, _) => bail!(FailureKind::Unreachable.with(why)),
                 (Obstacle::NoResponse, _) | (Obstacle::Rejected, None) if self.copies_once => {
-                    return Err(FailureKind::Unreachable.with(why));
+                    bail!(FailureKind::Unreachable.with(why));
                 }
                 (Obstacle::Unsupported, None) if self.copies_once => {
-                    return Err(FailureKind::Rejected.with(why));
+                    bail!(FailureKind::Rejected.with(why));
                 }
-                (Obstacle::FetchDenied, _) => return Err(FailureKind::Denied.with(why)),
-                (Obstacle::Denied, None) => return Err(FailureKind::Hidden.with(why)),
+                (Obstacle::FetchDenied, _) => bail!(FailureKind::Denied.with(why)),
+                (Obstacle::Denied, None) => bail!(FailureKind::Hidden.with(why)),
                 (_, Some(id)) => {
                     tracing::info!("{why}; continuing with the id {id}");
 

@@ -350,7 +350,7 @@ impl<'a> Log<'a> {
         if self.bytes > BYTES_MAX {
             let dir = self.dir.display();
             let text = format!("cannot write to {dir}: the log is larger than 16 GiB");
-            return Err(text.into());
+            return Err(FailureKind::Invalid.with(text));
         }
         let is_full =
             |it: &CopiedSegment| it.bytes() + self.unwritten.len() as u64 >= SEGMENT_BYTES;

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::Settings;
@@ -65,21 +66,16 @@ impl Observer {
         log: &Arc<Live>,
         monitor: &Monitor,
         clock: Clock,
-    ) -> Result<Option<Standby>, Failure> {
+    ) -> anyhow::Result<Option<Standby>> {
         let entrance = self.brokers.as_ref();
         let Some((entrance, http)) = entrance.zip(monitor.substitute()) else {
             return Ok(None);
         };
-        let dir = match entrance
-            .client
-            .start()
-            .await
-            .map_err(Failure::from)
-            .and_then(|()| temporary_dir())
-        {
+        let started = entrance.client.start().await;
+        let dir = match started.and_then(|()| temporary_dir()) {
             Ok(dir) => dir,
             Err(why) => {
-                tracing::warn!("The brokers cannot replace the log: {why}");
+                tracing::warn!("The brokers cannot replace the log: {why:#}");
                 return Ok(None);
             }
         };
@@ -111,7 +107,7 @@ impl Observer {
         let obstacle = Arc::clone(&fallback.obstacle);
         fallback
             .spawn()
-            .map_err(|error| format!("Cannot start a thread for the brokers: {error}"))?;
+            .context("Cannot start a thread for the brokers")?;
         Ok(Some(Standby {
             obstacle,
             _dir: dir,
@@ -166,7 +162,7 @@ impl Fallback {
             match ended {
                 Some(Ok(())) => {}
                 Some(Err(why)) => {
-                    tracing::warn!("The view from the brokers has ended: {why}");
+                    tracing::warn!("The view from the brokers has ended: {why:#}");
                     shown = None;
                     sleep(PAUSE_MAX).await;
                 }
@@ -232,7 +228,7 @@ impl Fallback {
     }
 
     /// Ends when the journal is full, or would get changes that no one has made.
-    async fn serve(&self, shown: &mut Option<Shown>) -> Result<(), Failure> {
+    async fn serve(&self, shown: &mut Option<Shown>) -> anyhow::Result<()> {
         let mut view = self.first_view().await;
         view.has_other_sight = false;
         let state = view.records.replace(Vec::new()).unwrap_or_default();
@@ -272,7 +268,7 @@ impl Fallback {
         view: &mut ClientView,
         journal: &mut Journal,
         began: &Cell<Instant>,
-    ) -> Result<(), Failure> {
+    ) -> anyhow::Result<()> {
         let (mut pause, mut is_wanted, mut next_whole) = (PERIOD, false, Instant::now());
         while !journal.is_full() {
             let due = began.get() + pause;

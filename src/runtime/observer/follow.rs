@@ -7,6 +7,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use anyhow::{Context as _, anyhow, bail};
 use kraftd_core::types::{Offset, Timestamp};
 use tokio::sync::{oneshot, watch};
 
@@ -18,6 +19,7 @@ use crate::runtime::feed::{Begin, Reader};
 
 /// The file with the first offset whose events are not printed yet.
 const POSITION_FILE: &str = "kraftd-follow";
+const NOT_PRINTED: &str = "Cannot print the changes or save their offset";
 
 /// Prints committed changes to stdout.
 #[derive(Clone, Debug)]
@@ -38,19 +40,19 @@ struct State {
 
 /// Before an observer of the quorum takes over `dir` from `--source`. It would replace records that
 /// were never committed, and neither take their lines back nor print the new ones.
-pub(super) fn forget_source(dir: &Path, follow: Option<&Follow>) -> Result<(), String> {
+pub(super) fn forget_source(dir: &Path, follow: Option<&Follow>) -> anyhow::Result<()> {
     let path = dir.join(POSITION_FILE);
     let shown = path.display();
     if !path.exists() {
         return Ok(());
     }
     if follow.is_none_or(|it| it.after.is_none() && it.after_time.is_none()) {
-        return Err(format!(
+        bail!(
             "{shown} follows lines of --source that may never have been committed: pass --follow \
              and --from with an earlier offset, or another --dir"
-        ));
+        );
     }
-    fs::remove_file(&path).map_err(|error| format!("Cannot delete {shown}: {error}"))
+    fs::remove_file(&path).with_context(|| format!("Cannot delete {shown}"))
 }
 
 impl Follow {
@@ -80,16 +82,16 @@ impl Follow {
         live: &Arc<Live>,
         committed: Offset,
         stop: watch::Receiver<()>,
-    ) -> Result<oneshot::Receiver<()>, String> {
+    ) -> anyhow::Result<oneshot::Receiver<()>> {
         let path = dir.join(POSITION_FILE);
-        let failed = |error| format!("Cannot use {}: {error}", path.display());
+        let failed = || format!("Cannot use {}", path.display());
         let file = File::options()
             .create(true)
             .write(true)
             .truncate(false)
             .open(&path)
-            .map_err(failed)?;
-        let text = fs::read(&path).map_err(failed)?;
+            .with_context(failed)?;
+        let text = fs::read(&path).with_context(failed)?;
         let saved = String::from_utf8_lossy(&text)
             .trim()
             .parse()
@@ -99,10 +101,10 @@ impl Follow {
         let known = self.lock().position;
         let position = known.or_else(|| self.after_time.map(at_time)).or(saved);
         if position.is_none() && !text.is_empty() {
-            return Err(format!(
+            bail!(
                 "{} has no offset: pass --from, or delete it",
                 path.display()
-            ));
+            );
         }
         // The source can replace records before the reader has saved a position.
         self.lock().position = position;
@@ -157,7 +159,7 @@ impl Follow {
 
     /// Prints the lines from offset `first` on again, the newest first, marked as taken back. The
     /// printing has ended, and the log in `dir` still has their records.
-    pub(super) fn take_back(&self, dir: &Path, first: Offset) -> Result<(), String> {
+    pub(super) fn take_back(&self, dir: &Path, first: Offset) -> anyhow::Result<()> {
         let Some(position) = self.lock().position.filter(|it| *it > first) else {
             return Ok(());
         };
@@ -172,7 +174,7 @@ impl Follow {
             events.extend(more);
             ControlFlow::Continue(())
         };
-        history::read(dir, span, &mut sink, &mut |_, _| ()).map_err(|failure| failure.text)?;
+        history::read(dir, span, &mut sink, &mut |_, _| ())?;
         let mut out = io::stdout().lock();
         let mut lines = events
             .iter()
@@ -182,13 +184,13 @@ impl Follow {
         let saved =
             printed.and_then(|()| fs::write(dir.join(POSITION_FILE), format!("{:020}\n", first.0)));
         self.lock().position = Some(first);
-        saved.map_err(|error| format!("Cannot print the changes or save their offset: {error}"))
+        saved.context(NOT_PRINTED)
     }
 
     /// Rejects a start at an offset that the cluster, which has committed up to `end`, lacks.
-    pub(super) fn check_start(&self, end: Offset) -> Result<(), String> {
+    pub(super) fn check_start(&self, end: Offset) -> anyhow::Result<()> {
         match self.after {
-            Some(after) if after >= end => Err(format!(
+            Some(after) if after >= end => Err(anyhow!(
                 "--from is {after}, but the last committed offset is {}",
                 end.prev()
             )),
@@ -197,13 +199,11 @@ impl Follow {
     }
 
     /// Why the printing ended by itself. A closed pipe (`| head`) is not an error.
-    pub(super) fn outcome(&self) -> Result<(), String> {
+    pub(super) fn outcome(&self) -> anyhow::Result<()> {
         match &self.lock().error {
             Some(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-            Some(error) => Err(format!(
-                "Cannot print the changes or save their offset: {error}"
-            )),
-            None => Err("Stopped: the feed panicked, which is a bug".to_owned()),
+            Some(error) => bail!("{NOT_PRINTED}: {error}"),
+            None => bail!("Stopped: the feed panicked, which is a bug"),
         }
     }
 

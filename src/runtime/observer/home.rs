@@ -5,7 +5,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use kraftd_common::Failure;
+use anyhow::anyhow;
 use kraftd_core::types::{NodeId, Uuid};
 use kraftd_shell::config::HostPort;
 use kraftd_shell::storage::MetaProperties;
@@ -35,9 +35,9 @@ pub(super) struct Home<'a>(&'a Path);
 
 impl<'a> Home<'a> {
     /// Changes nothing. `foreign` are log directories of another node.
-    pub(super) fn check(dir: &'a Path, foreign: &[PathBuf]) -> Result<Self, String> {
+    pub(super) fn check(dir: &'a Path, foreign: &[PathBuf]) -> anyhow::Result<Self> {
         let refuse = |why: String| {
-            Err(format!(
+            Err(anyhow!(
                 "{} {why}: pass a new or empty directory with --dir",
                 dir.display()
             ))
@@ -66,8 +66,8 @@ impl<'a> Home<'a> {
     }
 
     /// `None` for a new directory.
-    pub(super) fn identity(&self) -> Result<Option<MetaProperties>, String> {
-        MetaProperties::read(&self.0.join(META_PROPERTIES_FILE)).map_err(|fault| fault.sentence)
+    pub(super) fn identity(&self) -> anyhow::Result<Option<MetaProperties>> {
+        Ok(MetaProperties::read(&self.0.join(META_PROPERTIES_FILE))?)
     }
 
     /// The controllers of the last start.
@@ -89,13 +89,13 @@ impl<'a> Home<'a> {
         cluster_id: &str,
         id: NodeId,
         controllers: &[HostPort],
-    ) -> Result<(), String> {
+    ) -> anyhow::Result<()> {
         let created = fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(self.0);
         created.map_err(|error| self.failed(&error))?;
-        let _lock = DirLock::acquire(self.0).map_err(|fault| fault.sentence)?;
+        let _lock = DirLock::acquire(self.0)?;
         self.discard_download();
         let lines = controllers
             .iter()
@@ -108,14 +108,12 @@ impl<'a> Home<'a> {
             return Ok(());
         }
         let identity = MetaProperties::new(cluster_id.to_owned(), id, random_id());
-        identity
-            .write(&self.0.join(META_PROPERTIES_FILE))
-            .map_err(|fault| fault.sentence)
+        Ok(identity.write(&self.0.join(META_PROPERTIES_FILE))?)
     }
 
     /// Replaces log and snapshots with an empty log.
-    pub(super) fn clear(&self) -> Result<(), String> {
-        let _lock = DirLock::acquire(self.0).map_err(|fault| fault.sentence)?;
+    pub(super) fn clear(&self) -> anyhow::Result<()> {
+        let _lock = DirLock::acquire(self.0)?;
         let removed = fs::remove_dir_all(self.0.join(PARTITION_DIR));
         removed
             .and_then(|()| self.create_log())
@@ -136,9 +134,9 @@ impl<'a> Home<'a> {
     /// Replaces the log with the one that `write` puts into an empty directory, unless that fails.
     pub(super) async fn replace_log<T>(
         &self,
-        write: impl AsyncFnOnce(&Path) -> Result<T, Failure>,
-    ) -> Result<T, Failure> {
-        let _lock = DirLock::acquire(self.0).map_err(|fault| fault.sentence)?;
+        write: impl AsyncFnOnce(&Path) -> anyhow::Result<T>,
+    ) -> anyhow::Result<T> {
+        let _lock = DirLock::acquire(self.0)?;
         self.discard_download();
         let (new, partition) = (self.0.join(DOWNLOAD_DIR), self.0.join(PARTITION_DIR));
         let created = fs::DirBuilder::new().mode(0o700).create(&new);
@@ -167,8 +165,8 @@ impl<'a> Home<'a> {
         fs::write(partition.join(format!("{:020}.log", 0)), [])
     }
 
-    fn failed(&self, error: &io::Error) -> String {
-        format!("Cannot write to {}: {error}", self.0.display())
+    fn failed(&self, error: &io::Error) -> anyhow::Error {
+        anyhow!("Cannot write to {}: {error}", self.0.display())
     }
 }
 

@@ -5,7 +5,7 @@ use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
-use kraftd_common::Failure;
+use anyhow::Context as _;
 use kraftd_core::node::Published;
 use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::records::{NoOpRecord, Record, VersionedRecord};
@@ -38,14 +38,14 @@ impl Journal {
         parent: &Path,
         state: Vec<Vec<u8>>,
         time: Timestamp,
-    ) -> Result<Self, Failure> {
+    ) -> anyhow::Result<Self> {
         // A cleaner of temporary files may have removed the empty directory.
         let _ = DirBuilder::new().mode(0o700).create(parent);
         let dir = tempfile::tempdir_in(parent)
-            .map_err(|error| format!("Cannot write to {}: {error}", parent.display()))?;
+            .with_context(|| format!("Cannot write to {}", parent.display()))?;
         let mut snapshot = SnapshotWriter::create(dir.path(), START, time, time, &[])?;
         for bytes in state {
-            snapshot.push(&VersionedRecord::decode(&bytes).map_err(|fault| fault.to_string())?)?;
+            snapshot.push(&VersionedRecord::decode(&bytes)?)?;
         }
         snapshot.finish()?;
         let segment = CopiedSegment::create(dir.path(), START.offset)?;
@@ -69,7 +69,7 @@ impl Journal {
         &mut self,
         mut records: Vec<Vec<u8>>,
         time: Timestamp,
-    ) -> Result<(), Failure> {
+    ) -> anyhow::Result<()> {
         if records.is_empty() && (self.end == START.offset || age_ms(self.time, time) >= IDLE_MS) {
             records.extend(Record::from(NoOpRecord::default()).at(0).encode());
         }

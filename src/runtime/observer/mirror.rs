@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
+use kraftd_shell::storage::named::NamedPath;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::replayer::{BadRecord, Incomplete, OnFault, Replayer, Visitor};
 use kraftd_core::node::{Published, RetentionRules};
@@ -67,11 +68,11 @@ fn cluster_of(source: &Location, given: Option<&str>) -> Result<String, Failure>
     let path = source.partition.display();
     match (found.and_then(|it| it.cluster_id), given) {
         (Some(id), Some(other)) if id != other => {
-            Err(format!("{path} is of cluster {id}, not of {other}").into())
+            Err(FailureKind::Invalid.with(format!("{path} is of cluster {id}, not of {other}")))
         }
         (Some(id), _) => Ok(id),
         (None, Some(id)) => Ok(id.to_owned()),
-        (None, None) => Err(Failure::from(format!(
+        (None, None) => Err(FailureKind::Invalid.with(format!(
             "No {META_PROPERTIES_FILE} names the cluster of {path}: pass the log directory that \
              has this file, or --cluster-id"
         ))),
@@ -276,7 +277,7 @@ impl Default for CopyImage {
 }
 
 impl Content for CopyImage {
-    fn of_snapshot(dir: &Path, id: OffsetAndEpoch) -> Result<Self, Failure> {
+    fn of_snapshot(dir: NamedPath<'_>, id: OffsetAndEpoch) -> anyhow::Result<Self> {
         let loaded = snapshot::load_whole(dir, id, true)?;
         let time = loaded.stored.last_timestamp.unwrap_or_default();
         let replayer = Replayer::new(loaded.image, id.offset, OnFault::Skip);

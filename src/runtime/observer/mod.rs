@@ -21,7 +21,8 @@ use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
-use kraftd_common::{Failure, FailureKind};
+use anyhow::{Context as _, anyhow, bail};
+use kraftd_common::FailureKind;
 use kraftd_core::controller::Settings;
 use kraftd_core::image::Image;
 use kraftd_core::node::{Event, Node};
@@ -99,11 +100,11 @@ impl Observer {
     ///
     /// # Errors
     /// Why it cannot start, or why it had to stop.
-    pub fn run(self) -> Result<Option<Offset>, Failure> {
+    pub fn run(self) -> anyhow::Result<Option<Offset>> {
         shell::run(|shell| self.serve(shell))?
     }
 
-    async fn serve(mut self, mut shell: Shell) -> Result<Option<Offset>, Failure> {
+    async fn serve(mut self, mut shell: Shell) -> anyhow::Result<Option<Offset>> {
         if let Some(path) = &self.source {
             return self.mirror(path, shell).await.map(|()| None);
         }
@@ -148,7 +149,7 @@ impl Observer {
         live: &Arc<Live>,
         monitor: &Monitor,
         cluster_id: &str,
-    ) -> Result<Option<Offset>, Failure> {
+    ) -> anyhow::Result<Option<Offset>> {
         let dir = &self.dir;
         loop {
             let config = &self.client.config;
@@ -163,7 +164,7 @@ impl Observer {
                     Ok(end) if self.copies_once => return Ok(Some(end.prev())),
                     Ok(end) => tracing::info!("Copied the leader's log up to offset {end}"),
                     // The node waits for a leader, and explains why there is none.
-                    Err(why) => tracing::info!("{NO_HISTORY}: {why}"),
+                    Err(why) => tracing::info!("{NO_HISTORY}: {why:#}"),
                 }
             }
             monitor.set_obstacle(None);
@@ -179,7 +180,7 @@ impl Observer {
                     if self.wants_history && live.published().log_start > Offset::ZERO {
                         match self.download(&home, cluster_id, false).await {
                             Ok(newer) => end = newer,
-                            Err(why) => stderr::say(&format!("kraftd: {NO_HISTORY}: {why}")),
+                            Err(why) => stderr::say(&format!("kraftd: {NO_HISTORY}: {why:#}")),
                         }
                     }
                     return Ok(Some(end.prev()));
@@ -201,7 +202,7 @@ impl Observer {
         home: &Home<'_>,
         cluster_id: &str,
         hurries: bool,
-    ) -> Result<Offset, Failure> {
+    ) -> anyhow::Result<Offset> {
         let servers = &self.client.config.quorum.bootstrap_servers;
         let purpose = match (self.copies_once, self.wants_history) {
             (false, _) => Purpose::Node,
@@ -213,9 +214,9 @@ impl Observer {
             true => download::in_short_rounds(find).await,
             false => find().await,
         };
-        let leader = leader.ok_or("no leader responded")?;
+        let leader = leader.context("no leader responded")?;
 
-        home.replace_log(async move |dir| leader.copy(dir).await)
+        home.replace_log(async move |dir| Ok(leader.copy(dir).await?))
             .await
     }
 
@@ -224,10 +225,10 @@ impl Observer {
         home: &Home<'_>,
         shell: &Shell,
         sender: &Sender<Message>,
-    ) -> Result<Opened, String> {
+    ) -> anyhow::Result<Opened> {
         // An observer has no vote to lose.
         let options = shell::directories(&self.client.config, None, Default::default());
-        match shell::open(options.clone(), sender, &shell.thread).await? {
+        let opened = match shell::open(options.clone(), sender, &shell.thread).await? {
             Err(fault) if matches!(fault.kind, FaultKind::Damaged | FaultKind::Missing) => {
                 tracing::warn!(
                     "{} is damaged or missing; fetching the metadata again",
@@ -239,13 +240,13 @@ impl Observer {
                     .download(home, &cluster_id.unwrap_or_default(), false)
                     .await
                 {
-                    tracing::info!("{NO_HISTORY}: {why}");
+                    tracing::info!("{NO_HISTORY}: {why:#}");
                 }
                 shell::open(options, sender, &shell.thread).await?
             }
             opened => opened,
-        }
-        .map_err(|fault| fault.sentence)
+        };
+        Ok(opened?)
     }
 
     async fn start(
@@ -254,7 +255,7 @@ impl Observer {
         shell: &Shell,
         live: &Arc<Live>,
         monitor: &Monitor,
-    ) -> Result<Running, String> {
+    ) -> anyhow::Result<Running> {
         let (config, (sender, messages)) = (&self.client.config, channel());
         let opened = self.open(home, shell, &sender).await?;
         let (newest, dir) = (
@@ -267,14 +268,13 @@ impl Observer {
         });
         let (image, incomplete) = loaded
             .await
-            .map_err(|_| "Loading a snapshot panicked, which is a bug")??;
+            .map_err(|_| anyhow!(snapshot::PANIC))??;
         let end = newest.map_or(Offset::ZERO, |id| id.offset);
         // Logins to HTTP must not accept users that were deleted after the snapshot.
         let http = self.client.secured.http.as_ref();
         let own_log = http
             .map(|_| credentials::of_own_log(live.dir(), (&image, end), &[]))
-            .transpose()
-            .map_err(|fault| fault.sentence)?;
+            .transpose()?;
         let first = FirstImage {
             image,
             end,
@@ -325,7 +325,7 @@ impl Observer {
         live: &Arc<Live>,
         committed: Offset,
         readers: &watch::Sender<()>,
-    ) -> Result<Option<oneshot::Receiver<()>>, String> {
+    ) -> anyhow::Result<Option<oneshot::Receiver<()>>> {
         if let Some(settings) = &self.rehearse {
             rehearse::spawn(Arc::clone(live), settings.clone(), readers.subscribe())?;
         }
@@ -333,18 +333,17 @@ impl Observer {
         self.follow.as_ref().map(print).transpose()
     }
 
-    fn printing_outcome(&self) -> Result<(), String> {
+    fn printing_outcome(&self) -> anyhow::Result<()> {
         self.follow.as_ref().map_or(Ok(()), Follow::outcome)
     }
 
     /// Rejects a directory with the copy of another cluster than `id`.
-    fn check_copy(&self, stored: Option<&String>, id: &str) -> Result<(), String> {
-        let dir = self.dir.display();
-        stored.filter(|it| *it != id).map_or(Ok(()), |other| {
-            Err(format!(
-                "{dir} has a copy of cluster {other}, not of {id}: pass another --dir"
-            ))
-        })
+    fn check_copy(&self, stored: Option<&String>, id: &str) -> anyhow::Result<()> {
+        if let Some(other) = stored.filter(|stored| *stored != id) {
+            let dir = self.dir.display();
+            bail!("{dir} has a copy of cluster {other}, not of {id}: pass another --dir");
+        }
+        Ok(())
     }
 
     /// Waits for a reason to end the node, and ends it.
@@ -355,7 +354,7 @@ impl Observer {
         shell: &mut Shell,
         live: &Live,
         monitor: &Monitor,
-    ) -> Result<Cause, Failure> {
+    ) -> anyhow::Result<Cause> {
         let (mut commits, mut checks) = (live.commits(), tokio::time::interval(PAUSE));
         let (mut is_current, mut stall) = (false, Stall::new(self.client.api_timeout));
         let cause = loop {
@@ -370,7 +369,7 @@ impl Observer {
                     .as_ref()
                     .map(|it| it.check_start(live.published().end))
                 {
-                    break Err(why.into());
+                    break Err(why);
                 }
                 if self.copies_once {
                     break Ok(Cause::Copied);
@@ -385,7 +384,7 @@ impl Observer {
                 _ = commits.changed(), if !is_current => {}
                 end = &mut node.ended => break cause_of(end.ok(), home),
                 Some(_) = printed => {
-                    break self.printing_outcome().map(|()| Cause::Stopped).map_err(Failure::from);
+                    break self.printing_outcome().map(|()| Cause::Stopped);
                 }
                 _ = checks.tick() => {
                     if home.is_deleted() {
@@ -393,7 +392,7 @@ impl Observer {
                     }
                     match stall.check(&live.status(), &node.peers.status()) {
                         Some(why) if self.copies_once => {
-                            break Err(FailureKind::Unreachable.with(why));
+                            break Err(FailureKind::Unreachable.with(why).into());
                         }
                         Some(why) if !is_current => {
                             tracing::warn!("{why}");
@@ -414,24 +413,21 @@ impl Observer {
 }
 
 /// Waits for the end of the printing, which has been told to stop.
-async fn await_lines(printed: Option<oneshot::Receiver<()>>) -> Result<(), String> {
-    match printed.filter(|it| !it.is_terminated()) {
-        Some(printed) => timeout(PRINT_TIMEOUT, printed)
-            .await
-            .map(drop)
-            .map_err(|_| "Stopped while stdout was blocked; the last line may be cut".to_owned()),
-        None => Ok(()),
+async fn await_lines(printed: Option<oneshot::Receiver<()>>) -> anyhow::Result<()> {
+    if let Some(printed) = printed.filter(|printed| !printed.is_terminated())
+        && timeout(PRINT_TIMEOUT, printed).await.is_err()
+    {
+        bail!("Stopped while stdout was blocked; the last line may be cut");
     }
+    Ok(())
 }
 
 /// Why the node ended by itself.
-fn cause_of(end: Option<End>, home: &Home<'_>) -> Result<Cause, Failure> {
+fn cause_of(end: Option<End>, home: &Home<'_>) -> anyhow::Result<Cause> {
     match end {
         _ if home.is_deleted() => Ok(Cause::Deleted),
-        Some(End::Halted { reason, .. }) => Err(format!("Stopped: {reason}").into()),
-        _ => Err("Stopped: the core thread ended, which is a bug"
-            .to_owned()
-            .into()),
+        Some(End::Halted { reason, .. }) => bail!("Stopped: {reason}"),
+        _ => bail!("Stopped: the core thread ended, which is a bug"),
     }
 }
 

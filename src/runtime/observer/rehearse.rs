@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kraftd_common::Failure;
+use anyhow::Context as _;
 use kraftd_core::controller::Settings;
 use kraftd_core::controller::rehearsal::Rehearsal;
 use kraftd_core::node::Published;
@@ -22,7 +22,7 @@ pub(super) fn spawn(
     live: Arc<Live>,
     settings: Settings,
     mut stop: watch::Receiver<()>,
-) -> Result<(), String> {
+) -> anyhow::Result<()> {
     let runtime = Handle::current();
     let run = move || {
         let mut running: Option<Running> = None;
@@ -42,7 +42,7 @@ pub(super) fn spawn(
             drop(published);
             if let Err(why) = stepped {
                 live.set_rehearsed(None);
-                return tracing::warn!("The rehearsal has ended: {why}");
+                return tracing::warn!("The rehearsal has ended: {why:#}");
             }
             if let Some(it) = &mut running {
                 let report = &mut it.rehearsal.report;
@@ -60,7 +60,7 @@ pub(super) fn spawn(
     };
     let thread = std::thread::Builder::new().name("kraftd-rehearse".to_owned());
     let spawned = thread.spawn(run).map(drop);
-    spawned.map_err(|error| format!("Cannot start a thread for the rehearsal: {error}"))
+    spawned.context("Cannot start a thread for the rehearsal")
 }
 
 struct Running {
@@ -69,7 +69,7 @@ struct Running {
 }
 
 impl Running {
-    fn new(live: &Live, published: &Published, settings: &Settings) -> Result<Self, Failure> {
+    fn new(live: &Live, published: &Published, settings: &Settings) -> anyhow::Result<Self> {
         let read = |last| rehearsal::read(live.dir(), last, settings, &mut |_, _| ());
         // The node may publish records before they are in its files.
         let (rehearsal, past) = read(Some(published.end.prev())).or_else(|_| read(None))?;
@@ -77,7 +77,7 @@ impl Running {
         Ok(Self { rehearsal, log })
     }
 
-    fn catch_up(&mut self, published: &Published) -> Result<(), Failure> {
+    fn catch_up(&mut self, published: &Published) -> anyhow::Result<()> {
         while let Read::Batches(batches) = self.log.read(published)? {
             silently(|| batches.iter().try_for_each(|it| self.rehearsal.apply(it)))?;
         }

@@ -108,7 +108,7 @@ async fn run(
     while let Some(client) = &client
         && let Err(why) = client.start().await
     {
-        tracing::warn!("Sick brokers may go unnoticed: {why}");
+        tracing::warn!("Sick brokers may go unnoticed: {why:#}");
         sleep(LOGIN_PAUSE).await;
     }
     let settings = client

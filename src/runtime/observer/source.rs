@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
-use kraftd_common::Failure;
+use anyhow::{Context as _, anyhow, bail};
 use kraftd_core::node::{Published, SourceState, Status};
 use kraftd_core::raft::RoleName;
 use kraftd_core::types::{Instant, Now, Offset};
@@ -45,29 +45,26 @@ struct Publisher {
 }
 
 /// Whether the directory of a node has a log, which it lacks until the node has started once.
-fn has_log(path: &Path) -> Result<bool, String> {
-    let (shown, source) = (path.display(), Location::of(path));
-    let unreadable = |error| format!("Cannot read {shown}: {error}");
-    std::fs::read_dir(path).map_err(unreadable)?;
-    if let Err(error) = std::fs::read_dir(&source.partition)
+fn has_log(path: &Path) -> anyhow::Result<bool> {
+    let partition = Location::of(path).partition;
+    let unreadable = || format!("Cannot read {}", path.display());
+    std::fs::read_dir(path).with_context(unreadable)?;
+    if let Err(error) = std::fs::read_dir(&partition)
         && error.kind() != std::io::ErrorKind::NotFound
     {
-        return Err(unreadable(error));
+        return Err(error).with_context(unreadable);
     }
-    if !copy::list(&source.partition).is_ok_and(|it| !it.1.is_empty()) {
+    if !copy::list(&partition).is_ok_and(|(_, segments)| !segments.is_empty()) {
         return Ok(false);
     }
-    Source::open(&source.partition).map_err(|fault| {
-        let (why, remedy) = (
-            fault.sentence.trim_end_matches('.'),
-            "run as the user of the node",
-        );
-        match fault.path.extension().is_some_and(|it| it == "checkpoint") {
-            true => format!("{why}; Java lets no other user read its snapshots, so {remedy}"),
-            false => fault.sentence.clone(),
-        }
-    })?;
-    Ok(true)
+
+    let Err(fault) = Source::open(&partition) else {
+        return Ok(true);
+    };
+    if fault.path.extension().unwrap_or_default() == "checkpoint" {
+        bail!("{fault} Java lets no other user read its snapshots, so run as the user of the node");
+    }
+    Err(fault.into())
 }
 
 impl Publisher {
@@ -132,12 +129,11 @@ impl Publisher {
 impl Observer {
     /// Waits for the log, and returns it with the id of its cluster. In a pod every obstacle is
     /// waited out: a sidecar that exits takes its node out of service.
-    async fn await_source(&self, path: &Path, monitor: &Monitor) -> Result<Original, String> {
-        let identify =
-            || Original::identify(path, self.cluster_id.as_deref()).map_err(|it| it.text);
+    async fn await_source(&self, path: &Path, monitor: &Monitor) -> anyhow::Result<Original> {
+        let identify = || anyhow::Ok(Original::identify(path, self.cluster_id.as_deref())?);
         let mut reported = String::new();
         loop {
-            let why = match has_log(path).and_then(|it| it.then(identify).transpose()) {
+            let why = match has_log(path).and_then(|has_log| has_log.then(identify).transpose()) {
                 Ok(Some(found)) => {
                     monitor.set_obstacle(None);
                     return Ok(found);
@@ -147,8 +143,8 @@ impl Observer {
                      the first of log.dirs",
                     path.display()
                 ),
-                Err(why) if kubernetes::is_pod() => why,
-                Err(why) => return Err(why),
+                Err(error) if kubernetes::is_pod() => format!("{error:#}"),
+                Err(error) => return Err(error),
             };
             if why != reported {
                 tracing::warn!("{why}; trying again");
@@ -159,7 +155,7 @@ impl Observer {
         }
     }
 
-    pub(super) async fn mirror(&self, path: &Path, mut shell: Shell) -> Result<(), Failure> {
+    pub(super) async fn mirror(&self, path: &Path, mut shell: Shell) -> anyhow::Result<()> {
         let (config, monitor) = (&self.client.config, Monitor::start(&self.client.secured)?);
         let source = tokio::select! {
             () = shell.signals.stop.received() => return Ok(()),
@@ -191,14 +187,14 @@ impl Observer {
         let mut until = Some(Mirror::ALL);
         while let Some(end) = until {
             home.prepare(&status.cluster_id, node_id, &[])?;
-            let _lock = DirLock::acquire(&self.dir).map_err(|fault| fault.sentence)?;
+            let _lock = DirLock::acquire(&self.dir)?;
             let dir = self.dir.join(PARTITION_DIR);
             let live = Live::new(Arc::clone(&self.client.secured.published), dir.clone());
             let (source, retention) = (source.clone(), parts::retention(config));
             let open = move || Mirror::open(source, &dir, end, retention);
-            let opened = shell.thread.run(open).await.map_err(|_| PANIC)?;
+            let opened = shell.thread.run(open).await.map_err(|_| anyhow!(PANIC))?;
             let mut publisher = Publisher {
-                mirror: opened.map_err(|fault| fault.sentence)?,
+                mirror: opened?,
                 live: Arc::new(live),
                 clock: shell.clock,
                 status: status.clone(),
@@ -222,7 +218,7 @@ impl Observer {
         readers: watch::Sender<()>,
         mut checks_start: bool,
         shell: &mut Shell,
-    ) -> Result<Option<Offset>, String> {
+    ) -> anyhow::Result<Option<Offset>> {
         let (live, (running, stop)) = (Arc::clone(&publisher.live), channel());
         let mut printed = self.start_readers(&live, publisher.mirror.end(), &readers)?;
         let mut commits = live.commits();
@@ -237,7 +233,7 @@ impl Observer {
             tokio::select! {
                 () = shell.signals.stop.received() => break None,
                 _ = commits.changed(), if !is_current => {}
-                end = &mut ended => break end.map_err(|_| PANIC)?,
+                end = &mut ended => break end.map_err(|_| anyhow!(PANIC))?,
                 Some(_) = has_printed => return self.printing_outcome().map(|()| None),
             }
         };
@@ -258,7 +254,7 @@ impl Observer {
             follow.take_back(&dir, offset)
         });
         tokio::select! {
-            done = &mut done => done.map_err(|_| PANIC)?.map(|()| conflict),
+            done = &mut done => done.map_err(|_| anyhow!(PANIC))?.map(|()| conflict),
             () = shell.signals.stop.received() => match timeout(PRINT_TIMEOUT, done).await {
                 Ok(_) => Ok(None),
                 // The core thread waits for the reader of stdout.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd_common::Failure;
+use anyhow::anyhow;
 use kraftd_core::image::replayer::{OnFault, Replayer};
 use kraftd_core::image::{ConfigResource, Image, Partition};
 use kraftd_core::records::{
@@ -32,18 +32,17 @@ impl Draft {
         self.replayer.image()
     }
 
-    fn add(&mut self, record: impl Into<Record>) -> Result<(), Failure> {
+    fn add(&mut self, record: impl Into<Record>) -> anyhow::Result<()> {
         let record = record.into();
         self.replayer
             .record(&record, Offset::ZERO)
-            .map_err(|bad| bad.cause.to_string())?;
+            .map_err(|bad| anyhow!("{}", bad.cause))?;
         if let Some(all) = &mut self.records {
             let version = record.record_type().version_max;
             all.push(
                 record
                     .at(version)
-                    .encode()
-                    .map_err(|fault| fault.to_string())?,
+                    .encode()?,
             );
         }
         Ok(())
@@ -65,7 +64,7 @@ impl Draft {
             })
             .err()
         });
-        faults.map(|fault| fault.text).max()
+        faults.map(|fault| format!("{fault:#}")).max()
     }
 
     /// Without an endpoint, a known broker keeps its address and its rack.
@@ -75,7 +74,7 @@ impl Draft {
         fenced: bool,
         endpoint: Option<Endpoint>,
         rack: Option<String>,
-    ) -> Result<(), Failure> {
+    ) -> anyhow::Result<()> {
         let (broker_id, end_points) = (id.0, Vec::from_iter(endpoint));
         let known = self.image().broker(id).filter(|known| {
             end_points.is_empty() || (known.endpoints == end_points && known.rack == rack)
@@ -97,7 +96,7 @@ impl Draft {
         }
     }
 
-    pub(super) fn retain_brokers(&mut self, ids: &BTreeSet<NodeId>) -> Result<(), Failure> {
+    pub(super) fn retain_brokers(&mut self, ids: &BTreeSet<NodeId>) -> anyhow::Result<()> {
         let gone = Vec::from_iter(
             self.image()
                 .brokers()
@@ -113,19 +112,19 @@ impl Draft {
         })
     }
 
-    fn remove_topic(&mut self, topic_id: Uuid) -> Result<(), Failure> {
+    fn remove_topic(&mut self, topic_id: Uuid) -> anyhow::Result<()> {
         self.add(RemoveTopicRecord {
             topic_id,
             ..Default::default()
         })
     }
 
-    pub(super) fn remove_named(&mut self, name: &str) -> Result<(), Failure> {
+    pub(super) fn remove_named(&mut self, name: &str) -> anyhow::Result<()> {
         let id = self.image().topic_by_name(name).map(|topic| topic.id());
         id.map_or(Ok(()), |id| self.remove_topic(id))
     }
 
-    pub(super) fn retain_topics(&mut self, ids: &BTreeSet<Uuid>) -> Result<(), Failure> {
+    pub(super) fn retain_topics(&mut self, ids: &BTreeSet<Uuid>) -> anyhow::Result<()> {
         let known = self.image().topics_unordered().map(|topic| topic.id());
         let gone = Vec::from_iter(known.filter(|id| !ids.contains(id)));
         gone.into_iter().try_for_each(|id| self.remove_topic(id))
@@ -141,7 +140,7 @@ impl Draft {
         &mut self,
         name: &str,
         mut new: PartitionRecord,
-    ) -> Result<(), Failure> {
+    ) -> anyhow::Result<()> {
         let topic_id = new.topic_id;
         if self.image().topic_by_id(topic_id).is_none() {
             self.remove_named(name)?;
@@ -175,7 +174,7 @@ impl Draft {
         &mut self,
         resource: &ConfigResource,
         mut values: BTreeMap<String, Option<String>>,
-    ) -> Result<bool, Failure> {
+    ) -> anyhow::Result<bool> {
         let known = self.image().config(resource).into_iter();
         for (key, old) in known.flat_map(|all| all.iter()) {
             match values.get(key) {
@@ -202,7 +201,7 @@ impl Draft {
     pub(super) fn set_acls(
         &mut self,
         listed: Vec<AccessControlEntryRecord>,
-    ) -> Result<bool, Failure> {
+    ) -> anyhow::Result<bool> {
         let key = |acl: &AccessControlEntryRecord| {
             let kinds = [
                 acl.resource_type,

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use kraftd_common::Failure;
+use anyhow::bail;
 use kraftd_core::records::{Endpoint, PartitionRecord};
 use kraftd_core::types::ids::DIR_UNASSIGNED;
 use kraftd_core::types::{NodeId, SecurityProtocol, Uuid};
 use kraftd_shell::server::brokers::listing::Reassignments;
-use kraftd_shell::server::peer::{Cluster, Connection, PeerError};
+use kraftd_shell::server::peer::{Cluster, Connection};
 
 use super::draft::Draft;
 
@@ -15,10 +15,6 @@ use super::draft::Draft;
 const BATCH: usize = 500;
 /// With more partitions, the response to Metadata is too large.
 const WHOLE_LIST_MAX: usize = 140_000;
-
-pub(super) fn failed(error: PeerError) -> Failure {
-    error.text.into()
-}
 
 pub(super) struct Listing<'a> {
     pub(super) connection: &'a mut Connection,
@@ -33,19 +29,18 @@ pub(super) struct Listing<'a> {
 
 impl Listing<'_> {
     /// The brokers come first: the timeline then takes their changes for the cause.
-    pub(super) async fn read(mut self, protocol: SecurityProtocol) -> Result<(), Failure> {
+    pub(super) async fn read(mut self, protocol: SecurityProtocol) -> anyhow::Result<()> {
         self.read_brokers(protocol).await?;
         self.read_partitions().await?;
         self.draft.retain_topics(&self.topics)?;
         self.draft.retain_brokers(&self.brokers)
     }
 
-    async fn read_brokers(&mut self, protocol: SecurityProtocol) -> Result<(), Failure> {
+    async fn read_brokers(&mut self, protocol: SecurityProtocol) -> anyhow::Result<()> {
         let fenced = self
             .connection
             .list_fenced_brokers()
-            .await
-            .map_err(failed)?;
+            .await?;
         if fenced.is_some() {
             self.brokers.clear();
         }
@@ -77,12 +72,12 @@ impl Listing<'_> {
 
     /// Only DescribeTopicPartitions has the eligible leader replicas, but it costs the broker more.
     /// So it reads only the topics that can have such replicas.
-    async fn read_partitions(&mut self) -> Result<(), Failure> {
+    async fn read_partitions(&mut self) -> anyhow::Result<()> {
         let has_pages = self.connection.can_list_partitions();
         if has_pages && self.draft.image().partition_count() > WHOLE_LIST_MAX {
             return self.read_pages(&[]).await;
         }
-        let Some(topics) = self.connection.list_topics().await.map_err(failed)? else {
+        let Some(topics) = self.connection.list_topics().await? else {
             return self.read_pages(&[]).await;
         };
         let mut troubled = Vec::new();
@@ -108,14 +103,13 @@ impl Listing<'_> {
     }
 
     /// Without `names`, of all topics.
-    async fn read_pages(&mut self, names: &[String]) -> Result<(), Failure> {
+    async fn read_pages(&mut self, names: &[String]) -> anyhow::Result<()> {
         let mut from = None;
         loop {
             let page = self
                 .connection
                 .list_partitions(names, from)
-                .await
-                .map_err(failed)?;
+                .await?;
             for (name, partition) in page.partitions {
                 self.add(&name, partition)?;
             }
@@ -126,7 +120,7 @@ impl Listing<'_> {
         }
     }
 
-    fn add(&mut self, topic: &str, mut listed: PartitionRecord) -> Result<(), Failure> {
+    fn add(&mut self, topic: &str, mut listed: PartitionRecord) -> anyhow::Result<()> {
         let all = listed
             .replicas
             .iter()
@@ -135,11 +129,10 @@ impl Listing<'_> {
         for (id, directory) in all.filter(|(id, _)| !self.active.controllers.contains_key(id)) {
             // A fenced broker stays in an ISR only as its last member.
             if listed.isr.len() > 1 && listed.isr.contains(&id.0) {
-                return Err(format!(
+                bail!(
                     "broker {id} runs, but the clients of this listener do not see it. Try again \
                      with a listener that all brokers have"
-                )
-                .into());
+                );
             }
             *directory = DIR_UNASSIGNED;
             if self.brokers.insert(id) {

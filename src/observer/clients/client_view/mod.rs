@@ -14,6 +14,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::{anyhow, bail};
 use kraftd_common::pause::Pause;
 use kraftd_common::reason::{Reason, Right};
 use kraftd_common::{Failure, FailureKind};
@@ -30,7 +31,7 @@ use tokio::time::{Instant, sleep};
 
 use self::draft::Draft;
 use self::hidden::HiddenTopics;
-use self::listing::{Listing, failed};
+use self::listing::Listing;
 use self::reports::Reports;
 use self::settings::Settings;
 use super::rights;
@@ -158,7 +159,7 @@ impl ClientView {
                 Ok(()) if self.limits.is_current || self.limits.is_quorum_hidden() => return Ok(()),
                 Ok(()) => (answers, best) = (answers + 1, Some(self.limits.clone())),
                 Err(why) => {
-                    let text = format!("Cannot query a broker at {}: {why}", self.addresses[0]);
+                    let text = format!("Cannot query a broker at {}: {why:#}", self.addresses[0]);
                     first_error.get_or_insert(text);
                     answers += usize::from(self.has_begun_listing);
                 }
@@ -186,14 +187,13 @@ impl ClientView {
         self.connection = None;
     }
 
-    async fn read(&mut self, depth: Depth) -> Result<(), Failure> {
+    async fn read(&mut self, depth: Depth) -> anyhow::Result<()> {
         let address = self.addresses[0].clone();
         self.has_begun_listing = false;
         let mut connection = match self.connection.take().filter(Connection::is_logged_in) {
             Some(open) => open,
             None => Connection::open(&self.settings, &address)
-                .await
-                .map_err(failed)?
+                .await?
                 .allowing_slow_responses(),
         };
         let was_current = self.limits.is_current;
@@ -247,7 +247,7 @@ impl ClientView {
         connection: &mut Connection,
         depth: Depth,
         may_list: bool,
-    ) -> Result<(), Failure> {
+    ) -> anyhow::Result<()> {
         if self.is_denied() {
             let denial = Fact::Missing(Reason::Denied(Right::DescribeCluster));
             let ids = self.image.brokers().keys();
@@ -263,14 +263,14 @@ impl ClientView {
         if lists.await && may_list {
             self.list(connection).await?;
         }
-        self.hidden.confirm(connection).await.map_err(failed)?;
+        self.hidden.confirm(connection).await?;
         let (ids, limits) = (self.image.brokers().keys(), &mut self.limits);
         limits.hidden_topics = ids.map(|id| (id.0, self.hidden.count(*id))).collect();
         limits.without_list = self.hidden.without_list();
         if limits.knows_acls && limits.may_describe_all.is_none() && !limits.without_list.is_empty()
         {
             let found = rights::allowed(connection, &rights::samples(&self.image)).await;
-            let (_, are_all_allowed) = found.map_err(failed)?;
+            let (_, are_all_allowed) = found?;
             limits.may_describe_all = Some(are_all_allowed);
         }
         Ok(())
@@ -282,13 +282,12 @@ impl ClientView {
         &mut self,
         connection: &mut Connection,
         address: HostPort,
-    ) -> Result<i64, Failure> {
+    ) -> anyhow::Result<i64> {
         self.reported_at = Instant::now();
         let report = self
             .reports
             .next(&self.settings, &address)
-            .await
-            .map_err(failed)?;
+            .await?;
         let committed = report
             .as_ref()
             .ok()
@@ -296,7 +295,7 @@ impl ClientView {
             .filter(|end| *end > 0);
         let deadline = Instant::now() + CATCH_UP_TIME;
         let offset = loop {
-            let offset = connection.describe_features().await.map_err(failed)?.epoch;
+            let offset = connection.describe_features().await?.epoch;
             if committed.is_none_or(|end| offset >= end - 1) || Instant::now() > deadline {
                 break offset;
             }
@@ -330,13 +329,13 @@ impl ClientView {
         }
     }
 
-    async fn read_active(&mut self, connection: &mut Connection) -> Result<Cluster, Failure> {
-        let active = connection.describe_cluster().await.map_err(failed)?;
-        let active = active.map_err(|code| format!("DescribeCluster failed with {code}"))?;
+    async fn read_active(&mut self, connection: &mut Connection) -> anyhow::Result<Cluster> {
+        let active = connection.describe_cluster().await?;
+        let active = active.map_err(|code| anyhow!("DescribeCluster failed with {code}"))?;
         if self.cluster_id.is_empty() {
             self.cluster_id.clone_from(&active.id);
         } else if self.cluster_id != active.id {
-            return Err(format!("it does not belong to cluster {}", self.cluster_id).into());
+            bail!("it does not belong to cluster {}", self.cluster_id);
         }
         let own = [self.addresses[0].clone()];
         let mut all = BTreeSet::from_iter(
@@ -353,14 +352,14 @@ impl ClientView {
 
     /// A listing consists of several responses, and counts only if no broker came or went between
     /// them.
-    async fn list_partitions(&mut self, connection: &mut Connection) -> Result<Draft, Failure> {
+    async fn list_partitions(&mut self, connection: &mut Connection) -> anyhow::Result<Draft> {
         for _ in 0..ATTEMPTS {
             let mut draft = Draft::new(self.image.clone(), self.records.is_some());
-            let levels = connection.describe_features().await.map_err(failed)?.levels;
+            let levels = connection.describe_features().await?.levels;
             self.limits.kraft_version = levels.get(KRAFT_VERSION).copied().unwrap_or_default();
             self.limits.unknown_level = draft.set_features(levels);
             let moves = match self.limits.refusal {
-                None => connection.list_reassignments().await.map_err(failed)?,
+                None => connection.list_reassignments().await?,
                 Some(_) => Ok(Default::default()),
             };
             let active = self.read_active(connection).await?;
@@ -369,7 +368,7 @@ impl ClientView {
                 draft: &mut draft,
                 active: &active,
                 moves: moves
-                    .map_err(|code| format!("ListPartitionReassignments failed with {code}"))?,
+                    .map_err(|code| anyhow!("ListPartitionReassignments failed with {code}"))?,
                 // Before Kafka 4.0, no response lists a fenced broker that has only hidden topics.
                 brokers: self.hidden.owners(),
                 topics: BTreeSet::new(),
@@ -380,7 +379,7 @@ impl ClientView {
                 after => return result.and(after).map(|_| draft),
             }
         }
-        Err("the list of brokers keeps changing".into())
+        bail!("the list of brokers keeps changing")
     }
 
     /// Returns whether the ACLs have changed; `None` if they are unknown.
@@ -407,7 +406,7 @@ impl ClientView {
             || matches!(rights::allowed(connection, &gone).await, Ok((_, false)))
     }
 
-    async fn list(&mut self, connection: &mut Connection) -> Result<(), Failure> {
+    async fn list(&mut self, connection: &mut Connection) -> anyhow::Result<()> {
         self.has_begun_listing = true;
         let mut draft = self.list_partitions(connection).await?;
         let are_settings_due = self.settings_due <= Instant::now();

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kraftd_common::Failure;
 use kraftd_common::layers::{Layers, Place, Question};
 use kraftd_common::reason::Reason;
 use kraftd_core::image::ConfigResource;
@@ -15,7 +14,6 @@ use kraftd_shell::server::peer::Connection;
 use tokio::time::timeout;
 
 use super::draft::Draft;
-use super::listing::failed;
 use crate::observer::clients::brokers::{MIN_ISR, at_each};
 
 /// The topics in one request. Each has about 35 keys.
@@ -53,7 +51,7 @@ impl Settings {
         connection: &mut Connection,
         draft: &mut Draft,
         topics: &[String],
-    ) -> Result<(), Failure> {
+    ) -> anyhow::Result<()> {
         for some in topics.chunks(BATCH) {
             let question = Question {
                 topics: some.to_vec(),
@@ -61,7 +59,7 @@ impl Settings {
                 with_synonyms: false,
             };
             let found = connection.list_topic_settings(&question).await;
-            let mut found = found.map_err(failed)?;
+            let mut found = found?;
             for topic in some {
                 match found.remove(topic) {
                     // The topic was deleted after the listing.
@@ -88,7 +86,7 @@ impl Settings {
         pool: &Arc<Pool>,
         draft: &mut Draft,
         limit: Duration,
-    ) -> Result<(), Failure> {
+    ) -> anyhow::Result<()> {
         let image = draft.image().clone();
         let names = image.topics_unordered().map(|topic| topic.name());
         // A single topic may be deleted meanwhile.
@@ -102,7 +100,7 @@ impl Settings {
             return Ok(());
         }
         let found = connection.list_topic_settings(&question).await;
-        let Some(described) = found.map_err(failed)?.into_values().flatten().next() else {
+        let Some(described) = found?.into_values().flatten().next() else {
             return Ok(());
         };
         self.set(
@@ -151,7 +149,7 @@ impl Settings {
         draft: &mut Draft,
         resource: ConfigResource,
         values: BTreeMap<String, Option<String>>,
-    ) -> Result<(), Failure> {
+    ) -> anyhow::Result<()> {
         let has_changed = draft.set_settings(&resource, values)?;
         self.has_revealed |= self.known.insert(resource) && has_changed;
         Ok(())

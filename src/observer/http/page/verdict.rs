@@ -76,7 +76,7 @@ fn is_prominent(finding: &Finding) -> bool {
 
 /// The age of the time that ends the text.
 fn age(page: &Page<'_>, finding: &Finding) -> Markup {
-    let since = finding.closing_time(page.facts.seen.now);
+    let since = finding.closing_time();
     html! { @if let Some(it) = since { span.dim { (ago(it, page.facts.seen.now)) } } }
 }
 

@@ -2,6 +2,7 @@
 
 mod last_acl;
 mod net;
+mod not_undone;
 mod order;
 mod risk;
 mod step;
@@ -13,10 +14,10 @@ use kraftd_core::controller::configs::own;
 use kraftd_core::controller::configs::releases::is_settable;
 use kraftd_core::image::{Acl, ConfigResource, Image, QuotaEntity, configs};
 use kraftd_core::types::features::ELR_VERSION;
-use kraftd_core::types::format::{count, number};
 use kraftd_core::types::{NodeId, Uuid, quote};
 use kraftd_diagnosis::remedies::{Action, Bootstrap, Remedy, is_plain};
 
+use self::not_undone::NotUndone;
 pub use self::step::Step;
 use crate::observer::metadata::change::{Change, ConfigChange, ConfigKind, Definition, Pair};
 use crate::observer::metadata::feed::Event;
@@ -24,7 +25,6 @@ use crate::observer::metadata::feed::Event;
 /// What a user must know before running the commands.
 pub const PREFACE: &str = "Run this with sh, and BOOTSTRAP set to HOST:PORT of a broker; for TLS \
                            or SASL, set COMMAND_CONFIG to a client's file.";
-const CHANGED: &str = "Not undone: it has changed again since";
 
 /// An action, or why there is none.
 type Undo = Result<Action, &'static str>;
@@ -168,8 +168,8 @@ impl<'e> State<'_, 'e> {
                 _ => "it is a secret",
             })]),
         };
-        outcome.unwrap_or_else(|note| {
-            notes.push(note);
+        outcome.unwrap_or_else(|reason| {
+            notes.push(format!("Not undone: {reason}."));
             Vec::new()
         })
     }
@@ -179,33 +179,26 @@ impl<'e> State<'_, 'e> {
         name: &'e str,
         before: Option<&'e Definition>,
         notes: &mut Vec<String>,
-    ) -> Result<Vec<Undo>, String> {
+    ) -> Result<Vec<Undo>, NotUndone> {
         let known = self.topics.insert(name, Topic::Other);
         let Some(definition) = before else {
-            return Err("Not undone: that would delete the topic and its messages.".to_owned());
+            return Err(NotUndone::WouldDeleteTopic);
         };
         if known.is_some() || self.now.topic_by_name(name).is_some() {
-            return Err(format!("{CHANGED}; a later topic has this name."));
+            return Err(NotUndone::NameReused);
         }
         let (obstacle, needed) = (self.why_not_assigned(definition), definition.replicas);
         let brokers = self.now.brokers().values();
         let mut usable = brokers.filter(|it| it.has_uncordoned_dir());
         let total = usable.clone().count();
         if total < needed {
-            return Err(format!(
-                "Not undone: the topic needs {}, but {total} can take new replicas.",
-                count(needed, "broker")
-            ));
+            return Err(NotUndone::TooFewBrokers { needed, usable: total });
         }
         if !usable.any(|it| it.is_active()) {
-            return Err("Not undone: no broker that can take new replicas is running.".to_owned());
+            return Err(NotUndone::NoActiveBroker);
         }
         if 1 + definition.configs.len() + definition.partitions > RECORDS_PER_OPERATION_MAX {
-            return Err(format!(
-                "Not undone: one request writes at most {} records. Create the topic with fewer \
-                 partitions, and add the others with kafka-topics.sh --alter.",
-                number(RECORDS_PER_OPERATION_MAX)
-            ));
+            return Err(NotUndone::TooManyRecords);
         }
         self.topics.insert(name, Topic::Restored(definition.id));
         for (key, value) in &definition.configs {
@@ -268,7 +261,7 @@ impl<'e> State<'_, 'e> {
         (!assignment.split(',').all(is_valid)).then_some(why)
     }
 
-    fn config(&mut self, change: &'e ConfigChange) -> Result<Vec<Undo>, String> {
+    fn config(&mut self, change: &'e ConfigChange) -> Result<Vec<Undo>, NotUndone> {
         let (resource, key, values) = (&change.resource, &*change.key, &change.values);
         let present = match self.topics.get(&*resource.name) {
             Some(Topic::Restored(id)) => Some(*id),
@@ -276,17 +269,17 @@ impl<'e> State<'_, 'e> {
             None => self.now.topic_by_name(&resource.name).map(|it| it.id()),
         };
         if resource.kind == configs::TOPIC && (present.is_none() || present != change.topic_id) {
-            return Err(format!("{CHANGED}; the topic was deleted."));
+            return Err(NotUndone::TopicDeleted);
         }
         if key == kraftd_core::keys::SICK_BROKERS {
-            return Err("Not undone: the controller keeps this list itself.".to_owned());
+            return Err(NotUndone::KeptByController);
         }
         if key == "min.insync.replicas" {
             self.check_min_isr(resource, values.before.is_none())?;
         }
         let old = values.before.as_deref();
         if old.is_some_and(|old| !is_settable(self.now, resource.kind, key, old)) {
-            return Err("Not undone: the brokers do not accept the old value.".to_owned());
+            return Err(NotUndone::OldValueRejected);
         }
         let target = match *resource == ConfigResource::all_brokers() {
             true => own::place(self.now, key),
@@ -303,39 +296,33 @@ impl<'e> State<'_, 'e> {
 
     /// A change of this key clears the eligible leader replicas (ELR), which may be the only ones
     /// with all messages.
-    fn check_min_isr(&self, resource: &ConfigResource, removes: bool) -> Result<(), String> {
+    fn check_min_isr(&self, resource: &ConfigResource, removes: bool) -> Result<(), NotUndone> {
         if self.now.features().level(ELR_VERSION) == 0 {
             return Ok(());
         }
         if removes && *resource == ConfigResource::all_brokers() {
             return Err(
-                "Not undone: with eligible leader replicas, the cluster needs it.".to_owned(),
+                NotUndone::RequiredByElr,
             );
         }
-        let topics = self.now.topics_unordered();
-        let topics =
-            topics.filter(|it| resource.kind != configs::TOPIC || it.name() == resource.name);
-        match topics
-            .flat_map(|it| it.partitions())
-            .any(|(_, it)| !it.elr().is_empty())
-        {
-            true => Err(
-                "Not undone: that would clear eligible leader replicas. Repair the partitions \
-                         first; see `kraftd status`."
-                    .to_owned(),
-            ),
-            false => Ok(()),
+
+        let has_elr = (self.now.topics_unordered())
+            .filter(|topic| resource.kind != configs::TOPIC || topic.name() == resource.name)
+            .flat_map(|topic| topic.partitions())
+            .any(|(_, partition)| !partition.elr().is_empty());
+        if has_elr {
+            return Err(NotUndone::WouldClearElr);
         }
+        Ok(())
     }
 
-    fn acl(&mut self, Pair { before, after }: &'e Pair<Acl>) -> Result<Vec<Undo>, String> {
+    fn acl(&mut self, Pair { before, after }: &'e Pair<Acl>) -> Result<Vec<Undo>, NotUndone> {
         let mut actions = Vec::new();
         for (acl, adds) in [(after, false), (before, true)] {
             let Some(acl) = acl else { continue };
             let existed = self.acls.insert(acl, adds);
             if existed.unwrap_or_else(|| self.now.acls().contains(acl)) == adds {
-                let verb = if adds { "added" } else { "removed" };
-                return Err(format!("{CHANGED}; the ACL was {verb}."));
+                return Err(NotUndone::AclChanged { exists: adds });
             }
             let action = if adds {
                 Action::AddAcl
@@ -353,10 +340,9 @@ fn restore(
     value: &mut Option<String>,
     [before, after]: [Option<String>; 2],
     action: impl FnOnce(Option<String>) -> Action,
-) -> Result<Vec<Undo>, String> {
+) -> Result<Vec<Undo>, NotUndone> {
     if *value != after {
-        let now = value.as_deref().map_or_else(|| "not set".to_owned(), quote);
-        return Err(format!("{CHANGED}; it is now {now}."));
+        return Err(NotUndone::ValueChanged { now: value.clone() });
     }
     value.clone_from(&before);
     Ok(vec![Ok(action(before))])

@@ -1,5 +1,6 @@
 //! The copy of an observer and the other readers of files get the same bad record.
 
+use std::fmt::Display;
 use std::ops::ControlFlow;
 use std::path::Path;
 
@@ -56,8 +57,8 @@ fn write(log: &Path, checkpoint: &Path) {
     std::fs::write(log_path(log, Offset::ZERO), batch.bytes()).unwrap();
 }
 
-fn stops<T>(result: Result<T, impl ToString>) -> String {
-    result.err().expect("the reader stops").to_string()
+fn stops<T>(result: Result<T, impl Display>) -> String {
+    format!("{:#}", result.err().expect("the reader stops"))
 }
 
 fn skips(incomplete: Option<Incomplete>) -> String {
@@ -79,7 +80,10 @@ fn history(dir: &Path) -> String {
 
 fn rehearse(dir: &Path) -> String {
     let read = rehearsal::read(dir, None, &Settings::default(), &mut |_, _| ());
-    stops(read.map_err(|it| it.text).and_then(|mut it| it.0.finish()))
+    match read {
+        Ok((mut rehearsal, _)) => stops(rehearsal.finish()),
+        Err(failure) => failure.text,
+    }
 }
 
 fn copy(dir: &Path) -> String {

@@ -16,7 +16,7 @@ use std::time::SystemTime;
 
 use kraftd_core::types::quote;
 use kraftd_shell::config::exporter::{self, Agent};
-use kraftd_shell::config::{Finding, Severity, jvm};
+use kraftd_shell::config::{Finding, FindingKind, Severity, jvm};
 
 use self::families::Naming;
 use self::rules::Rules;
@@ -103,6 +103,8 @@ fn modified(path: &Path) -> Option<SystemTime> {
 /// The rules of a usable file, and a warning for each part that is skipped.
 fn read(path: &Path) -> (Option<Rules>, Vec<Finding>) {
     let warning = |rule: String, fix: &str| Finding {
+        kind: FindingKind::Jvm,
+        origin: None,
         severity: Severity::Warning,
         key: quote(&path.to_string_lossy()),
         value: None,

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use kraftd_core::types::quote;
 use kraftd_shell::config::java_pattern::{self, Replacement};
-use kraftd_shell::config::read_text;
+use kraftd_shell::config::{ReadError, read_text};
 use kraftd_shell::config::yaml::{self, Node};
 use regex::{Regex, RegexBuilder};
 
@@ -53,7 +53,7 @@ pub(super) enum Kind {
 /// Why a whole file is unusable.
 #[derive(Debug)]
 pub(super) enum FileError {
-    Unreadable(String),
+    Unreadable(ReadError),
     Yaml(yaml::Error),
     NoMap,
     TooManyRules,
@@ -62,7 +62,7 @@ pub(super) enum FileError {
 impl fmt::Display for FileError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Unreadable(why) => f.write_str(why),
+            Self::Unreadable(error) => error.fmt(f),
             Self::Yaml(error) => error.fmt(f),
             Self::NoMap => f.write_str("it is no YAML map with keys such as `rules`"),
             Self::TooManyRules => write!(f, "it has more than {RULES_MAX} rules"),
@@ -82,7 +82,7 @@ pub(super) struct SkippedRule {
 #[derive(Debug)]
 enum RuleError {
     NoMap,
-    Syntax(String),
+    Syntax(java_pattern::SyntaxError),
     TooLarge,
     /// This text refers to a group that the pattern lacks.
     Reference(String),
@@ -99,7 +99,7 @@ impl fmt::Display for SkippedRule {
         )?;
         match &self.error {
             RuleError::NoMap => f.write_str("it is no YAML map with keys such as `pattern`"),
-            RuleError::Syntax(why) => f.write_str(why),
+            RuleError::Syntax(error) => error.fmt(f),
             RuleError::TooLarge => {
                 write!(f, "its pattern needs over {} KiB", PATTERN_BYTES_MAX >> 10)
             }

@@ -1,0 +1,43 @@
+//! Why the script has no command for a change.
+
+use kraftd_core::controller::RECORDS_PER_OPERATION_MAX;
+use kraftd_core::types::format::{count, number};
+use kraftd_core::types::quote;
+
+const CHANGED: &str = "it has changed again since";
+
+/// The message continues "Not undone: ".
+#[derive(Debug, thiserror::Error)]
+pub(super) enum NotUndone {
+    #[error("{CHANGED}; the ACL was {}", if *exists { "added" } else { "removed" })]
+    AclChanged { exists: bool },
+    #[error("the controller keeps this list itself")]
+    KeptByController,
+    #[error("{CHANGED}; a later topic has this name")]
+    NameReused,
+    #[error("no broker that can take new replicas is running")]
+    NoActiveBroker,
+    #[error("the brokers do not accept the old value")]
+    OldValueRejected,
+    #[error("with eligible leader replicas, the cluster needs it")]
+    RequiredByElr,
+    #[error("the topic needs {}, but {usable} can take new replicas", count(*needed, "broker"))]
+    TooFewBrokers { needed: usize, usable: usize },
+    #[error(
+        "one request writes at most {} records. Create the topic with fewer partitions, and add \
+         the others with kafka-topics.sh --alter",
+        number(RECORDS_PER_OPERATION_MAX)
+    )]
+    TooManyRecords,
+    #[error("{CHANGED}; the topic was deleted")]
+    TopicDeleted,
+    #[error("{CHANGED}; it is now {}", now.as_deref().map_or_else(|| "not set".to_owned(), quote))]
+    ValueChanged { now: Option<String> },
+    #[error(
+        "that would clear eligible leader replicas. Repair the partitions first; see `kraftd \
+         status`"
+    )]
+    WouldClearElr,
+    #[error("that would delete the topic and its messages")]
+    WouldDeleteTopic,
+}
