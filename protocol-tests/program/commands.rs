@@ -7,7 +7,7 @@ use std::process::Stdio;
 
 use crate::harness::fixture::{LOG, copy, fixtures};
 use crate::harness::node::{CLUSTER, Node};
-use crate::harness::process::run_as_is;
+use crate::harness::process::{run, run_as_is};
 use crate::harness::program::{kraftd, output};
 
 /// A stdout whose reader has closed it.
@@ -238,22 +238,112 @@ fn wrong_usage_answered_with_a_suggestion() {
 
 #[test]
 fn control_characters_in_file_names_escaped() {
+    // ODD stands for a name with an escape code.
     let dir = tempfile::tempdir().unwrap();
-    let odd = dir.path().join("a\u{1b}[31mred.log");
-    fs::write(&odd, [0xa5; 100]).unwrap();
-    for (words, code) in [
-        (&["state"][..], 1),
-        (&["dump"], 0),
-        (&["dump", "--verify"], 2),
-        (&["fsck"], 1),
-        (&["check-config"], 2),
+    let path = |name: &str| dir.path().join(name.replace("ODD", "a\u{1b}[31mred"));
+    fs::write(path("ODD.log"), [0xa5; 100]).unwrap();
+    let lived = Node::lived("dynamic-stopped");
+    std::os::unix::fs::symlink(lived.root(), path("ODD")).unwrap();
+    let node = Node::new();
+    node.configure(&format!("log.dirs={}/a\\u001b[31mred", node.root()));
+    fs::copy(&node.config, path("ODD.properties")).unwrap();
+
+    let without_name = [
+        "ODD.log",
+        "state ODD.log features ODD",
+        "status ODD",
+        "history ODD --undo",
+    ];
+    for (line, code) in [
+        ("ODD.log", 1),
+        ("start ODD.missing", 1),
+        ("observe ODD.missing", 1),
+        ("state ODD.log", 1),
+        ("state ODD.log features ODD", 2),
+        ("dump ODD.log", 0),
+        ("dump --verify ODD.log", 2),
+        ("dump ODD", 0),
+        ("diff ODD.log ODD", 1),
+        ("fsck ODD.log", 1),
+        ("fsck ODD", 0),
+        ("check-config ODD.log", 2),
+        ("check-config ODD.properties", 0),
+        ("status ODD.log", 1),
+        ("status ODD", 2),
+        ("history ODD.log", 1),
+        ("history ODD --undo", 0),
+        ("access ODD.log --operation Read --cluster", 1),
+        ("can-stop ODD.log --node 2", 1),
+        ("plan ODD --balance --rollback ODD.missing/back.json", 1),
+        (
+            "elect --bootstrap-controller :0 --execute --file ODD.missing/lists",
+            1,
+        ),
+        (
+            "quorum --bootstrap-controller :0 --command-config ODD.missing",
+            1,
+        ),
+        (
+            "profile save p --bootstrap-controller :0 --command-config ODD.missing",
+            1,
+        ),
+        ("health --command-config ODD.missing", 1),
+        ("rehearse ODD --config ODD.properties", 0),
+        ("protections ODD.log", 1),
+        ("backup ODD ODD.tgz", 0),
+        ("recover ODD.tgz --to ODD.new", 0),
+        ("move ODD --to ODD.moved --dry-run", 0),
+        ("apply ODD.new ODD.missing", 1),
+        (
+            "format -c ODD.properties -t MkU3OEVBNTcwNTJENDM2Qg --standalone",
+            0,
+        ),
+        ("info -c ODD.properties", 0),
+        ("man ODD.log", 1),
     ] {
-        let ended = output(&[words, &[odd.to_str().unwrap()]].concat());
+        let words = line.split(' ').map(|word| {
+            if word.starts_with("ODD") {
+                path(word)
+            } else {
+                PathBuf::from(word)
+            }
+        });
+        let ended = run(kraftd(&[])
+            .args(words)
+            .env("KRAFTD_PROFILES", path("profiles")));
+
         let printed = format!("{}{}", ended.out, ended.err);
-        assert_eq!(ended.code, Some(code), "{words:?}: {ended:?}");
-        assert!(printed.contains("[31mred.log"), "{words:?}: {ended:?}");
-        assert!(!printed.contains('\u{1b}'), "{words:?}: {ended:?}");
+        assert_eq!(ended.code, Some(code), "{line}: {ended:?}");
+        assert!(!printed.contains('\u{1b}'), "{line}: {ended:?}");
+        let is_named = printed.contains("[31mred");
+        assert!(
+            is_named || without_name.contains(&line),
+            "{line}: {ended:?}"
+        );
     }
+}
+
+#[test]
+fn unknown_command_names_the_alternative_unless_it_is_a_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let output = |words: &[&str]| run(kraftd(words).current_dir(dir.path()));
+    for (words, code, hint) in [
+        (&["restore"][..], 1, "`kraftd recover BACKUP --to NEW_DIR`"),
+        (&["restore", "metadata.tgz"], 2, "`kraftd recover BACKUP"),
+        (&["help", "restore"], 2, "`kraftd recover BACKUP"),
+        (&["topics"], 1, "kafka-topics.sh manages topics"),
+        (&["topics", "--list"], 2, "`kraftd state SOURCE topics`"),
+        (&["kafka-dump-log.sh"], 1, "`kraftd dump PATH`"),
+        (&["Statsu"], 1, "did you mean the command 'status'?"),
+        (&["topics.properties"], 1, "cannot be read"),
+    ] {
+        assert_eq!(output(words).assert(code, hint).out, "", "{words:?}");
+    }
+
+    fs::write(dir.path().join("restore"), "").unwrap();
+    let started = output(&["restore"]);
+    started.assert(1, "process.roles");
+    assert!(!started.err.contains("not a command"), "{started:?}");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use clap::error::ErrorKind;
-use kraftd_common::{Failure, FailureKind};
+use kraftd_common::FailureKind;
 use kraftd_core::types::Principal;
 use kraftd_diagnosis::Severity;
 use kraftd_diagnosis::access::{self, Intent, Operation, Question, Resource};
@@ -111,7 +111,7 @@ impl ResourceArgs {
     }
 }
 
-fn observe(source: &SourceArgs) -> Result<Observation, Failure> {
+fn observe(source: &SourceArgs) -> anyhow::Result<Observation> {
     let wanted = Wanted {
         history: true,
         ..Wanted::default()
@@ -120,9 +120,12 @@ fn observe(source: &SourceArgs) -> Result<Observation, Failure> {
     if seen.doubts().contains(&Doubt::HiddenAcls) {
         let silence = || FailureKind::Unreachable.with("No leader serves the metadata");
         let failure = seen.cluster.source.obstacle.unwrap_or_else(silence);
-        return Err(failure.kind.with(format!(
-            "A broker lists the ACLs only with DESCRIBE on the cluster. {failure}"
-        )));
+        return Err(failure
+            .kind
+            .with(format!(
+                "A broker lists the ACLs only with DESCRIBE on the cluster. {failure}"
+            ))
+            .into());
     }
     if seen.position().is_none() {
         report::note("the ACLs come from a broker, which tells neither their ids nor their age");
@@ -131,7 +134,7 @@ fn observe(source: &SourceArgs) -> Result<Observation, Failure> {
 }
 
 /// Prints the answer.
-pub(super) fn run(args: &AccessArgs) -> Result<ExitCode, Failure> {
+pub(super) fn run(args: &AccessArgs) -> anyhow::Result<ExitCode> {
     let intent = Intent {
         operation: args.operation,
         is_producer: args.producer,
@@ -152,10 +155,12 @@ pub(super) fn run(args: &AccessArgs) -> Result<ExitCode, Failure> {
         super_users: args.super_users.clone(),
         allows_without_acl: args.allow_if_no_acl,
     };
+
     let answer = observe(&args.source)?.access(&question);
-    let text = match args.json {
-        true => format!("{}\n", answer.json()),
-        false => text(args, &answer),
+    let text = if args.json {
+        format!("{}\n", answer.json())
+    } else {
+        text(args, &answer)
     };
     let code = answer
         .allowed

@@ -6,9 +6,9 @@ use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use anyhow::{Context as _, bail};
 use clap::Args;
-use kraftd_common::Failure;
-use kraftd_core::types::{NodeId, OffsetAndEpoch};
+use kraftd_core::types::{NodeId, OffsetAndEpoch, OneLine};
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::backup::archive;
 use kraftd_shell::storage::backup::rebuild::Content;
@@ -50,7 +50,7 @@ pub(super) struct BackupArgs {
 }
 
 /// Writes the backup.
-pub(super) fn run(args: &BackupArgs) -> Result<ExitCode, Failure> {
+pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
     let (source, file) = match (&args.first, &args.second) {
         (Some(source), Some(file)) => (Some(source), file),
         (Some(file), None) => (None, file),
@@ -60,24 +60,26 @@ pub(super) fn run(args: &BackupArgs) -> Result<ExitCode, Failure> {
         }
     };
     check(source, file)?;
+
     let remote = Remote::new(&args.fetch);
     let origin = remote.open(source.map(PathBuf::as_path), false);
     let origin = origin.map_err(|failure| remote.without_log("A backup", failure))?;
-    let (cluster_id, is_stream) = (args.fetch.cluster_id.as_deref(), path::is_stream(file));
-    let (cluster_id, past) = match is_stream {
-        true => stream(origin, cluster_id)?,
-        false => write(&origin, cluster_id, file)?,
+
+    let is_stream = path::is_stream(file);
+    let given_id = args.fetch.cluster_id.as_deref();
+    let (cluster_id, past) = if is_stream {
+        stream(origin, given_id)?
+    } else {
+        write(&origin, given_id, file)?
     };
+
     let name = file.to_string_lossy();
-    let line = match args.json {
-        true => {
-            let metadata = verified::summary_json(&past);
-            json!({"file": name, "clusterId": cluster_id, "metadata": metadata}).to_string()
-        }
-        false => {
-            let name = if is_stream { "the backup" } else { &name };
-            format!("Wrote and verified {name}: {}", verified::summary(&past))
-        }
+    let line = if args.json {
+        let metadata = verified::summary_json(&past);
+        json!({"file": name, "clusterId": cluster_id, "metadata": metadata}).to_string()
+    } else {
+        let name = OneLine(if is_stream { "the backup" } else { &name });
+        format!("Wrote and verified {name}: {}", verified::summary(&past))
     };
     if is_stream {
         report::complain(&line);
@@ -87,54 +89,52 @@ pub(super) fn run(args: &BackupArgs) -> Result<ExitCode, Failure> {
 }
 
 /// Rejects the arguments before any work.
-fn check(source: Option<&PathBuf>, file: &Path) -> Result<(), String> {
-    let named = source.map(path::named).transpose();
-    named.map_err(|reason| format!("SOURCE: {reason}"))?;
-    match path::is_stream(file) {
-        true if io::stdout().is_terminal() => Err(
+fn check(source: Option<&PathBuf>, file: &Path) -> anyhow::Result<()> {
+    source.map(path::named).transpose().context("SOURCE")?;
+
+    let is_stream = path::is_stream(file);
+    if is_stream && io::stdout().is_terminal() {
+        bail!(
             "stdout is a terminal, which would damage the backup: redirect it, and run docker or \
              kubectl without -t"
-                .to_owned(),
-        ),
-        false if file.symlink_metadata().is_ok() => Err(format!(
-            "{} exists: name a new file, or - for stdout",
-            file.display()
-        )),
-        _ => Ok(()),
+        );
     }
+    if !is_stream && file.symlink_metadata().is_ok() {
+        let name = file.display();
+        bail!("{name} exists: name a new file, or - for stdout");
+    }
+    Ok(())
 }
 
 /// Like [`write`], to stdout. No byte leaves before the whole backup is verified.
-fn stream(origin: Origin, cluster_id: Option<&str>) -> Result<(String, Past), Failure> {
+fn stream(origin: Origin, cluster_id: Option<&str>) -> anyhow::Result<(String, Past)> {
     let dir = archive::temporary_dir()?;
     let file = dir.path().join("backup");
     let written = write(&origin, cluster_id, &file)?;
-    let copy = || {
+
+    let copy = || -> io::Result<()> {
         let mut backup = File::open(file)?;
         // A signal while the reader is slow leaves no secrets behind.
         drop((dir, origin));
         let mut out = File::from(io::stdout().as_fd().try_clone_to_owned()?);
         io::copy(&mut backup, &mut out)?;
-        match out.metadata()?.is_file() {
-            true => out.sync_all(),
-            false => Ok(()),
+        if out.metadata()?.is_file() {
+            out.sync_all()?;
         }
+        Ok(())
     };
-    copy().map_err(|error| format!("the backup on stdout is incomplete: {error}"))?;
+    copy().context("the backup on stdout is incomplete")?;
     Ok(written)
 }
 
 /// Returns the cluster id and the metadata in the file.
-fn write(
-    origin: &Origin,
-    cluster_id: Option<&str>,
-    file: &Path,
-) -> Result<(String, Past), Failure> {
+fn write(origin: &Origin, cluster_id: Option<&str>, file: &Path) -> anyhow::Result<(String, Past)> {
     let past = origin.load(None, &mut phase("Reading"))?;
     past.notes.iter().for_each(|note| report::note(note));
     if past.lacks_records {
-        return Err("no backup was written, the source lacks records: use another node".into());
+        bail!("no backup was written, the source lacks records: use another node");
     }
+
     let at = past.provenance;
     let content = Content {
         run: None,
@@ -153,6 +153,7 @@ fn write(
     };
     let cluster_id = verified::cluster_id(past.cluster.as_deref(), cluster_id)?;
     let identity = MetaProperties::new(cluster_id.clone(), NODE_ID, random_id());
+
     let dir = archive::temporary_dir()?;
     content.write(dir.path(), &identity)?;
     archive::pack(dir.path(), file, |dir| verified::check(dir, phase))?;

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use clap::{ArgGroup, Args};
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::types::format::list;
@@ -80,22 +81,23 @@ pub(super) struct CanStopArgs {
     json: bool,
 }
 
-fn parse_time(text: &str) -> Result<Duration, &'static str> {
+fn parse_time(text: &str) -> anyhow::Result<Duration> {
     let signed = text.parse::<jiff::SignedDuration>().ok();
-    let time = signed.and_then(|it| Duration::try_from(it).ok());
-    time.ok_or("write a time with its unit, as in 90s, 30m or 2h")
+    let time = signed.and_then(|signed| Duration::try_from(signed).ok());
+    time.context("write a time with its unit, as in 90s, 30m or 2h")
 }
 
-pub(super) fn run(args: &CanStopArgs) -> Result<ExitCode, Failure> {
+pub(super) fn run(args: &CanStopArgs) -> anyhow::Result<ExitCode> {
     let wanted = Wanted {
         history: false,
         proof: true,
         min_isr: args.min_isr,
     };
     let collector = Collector::new(&args.source, wanted);
-    match args.waves {
-        true => print_waves(args, collector),
-        false => print_answer(args, collector),
+    if args.waves {
+        print_waves(args, collector)
+    } else {
+        print_answer(args, collector)
     }
 }
 
@@ -208,7 +210,7 @@ fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, F
     seen.can_stop(question)
 }
 
-fn print_answer(args: &CanStopArgs, mut collector: Collector<'_>) -> Result<ExitCode, Failure> {
+fn print_answer(args: &CanStopArgs, mut collector: Collector<'_>) -> anyhow::Result<ExitCode> {
     let (start, mut printed) = (now(), Vec::new());
     let limit = args
         .wait
@@ -251,7 +253,7 @@ fn print_answer(args: &CanStopArgs, mut collector: Collector<'_>) -> Result<Exit
     Ok(report::print_found(ExitCode::from(code), &text))
 }
 
-fn print_waves(args: &CanStopArgs, mut collector: Collector<'_>) -> Result<ExitCode, Failure> {
+fn print_waves(args: &CanStopArgs, mut collector: Collector<'_>) -> anyhow::Result<ExitCode> {
     let seen = observe(&mut collector)?;
     let view = seen.cluster.source.broker_view();
     let doubt = without_forecast(&seen)
@@ -259,7 +261,7 @@ fn print_waves(args: &CanStopArgs, mut collector: Collector<'_>) -> Result<ExitC
         .or_else(|| seen.why_no_stop())
         .or_else(|| Some(view?.why_any_hidden(seen.image())?.text));
     if let Some(sentence) = doubt {
-        return Err(FailureKind::Unreachable.with(sentence));
+        return Err(FailureKind::Unreachable.with(sentence).into());
     }
     let max = args.max.map_or(usize::MAX, usize::from);
     let waves = waves(seen.image(), &seen.cluster.quorum, max);

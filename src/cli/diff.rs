@@ -62,45 +62,55 @@ pub(super) struct DiffArgs {
 }
 
 /// Prints the difference.
-pub(super) fn run(args: &DiffArgs) -> Result<ExitCode, Failure> {
+pub(super) fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
     let wants_history = args.source.is_none() || args.to.is_some();
     let cluster = Remote::new(&args.fetch).fetch(wants_history)?;
     let paths = args.source.iter().chain(&args.other);
     // Argument validation guarantees one or two sources.
-    let origins = paths.map(|it| files(it)).chain(cluster.map(Ok));
-    let origins = origins.collect::<Result<Vec<_>, _>>()?;
-    let (first, second) = (&origins[0], &origins[origins.len() - 1]);
+    let mut origins = paths
+        .map(|path| files(path))
+        .collect::<Result<Vec<_>, _>>()?;
+    origins.extend(cluster);
+    let first = &origins[0];
+    let second = &origins[origins.len() - 1];
+
     let before = load_first(first, args.from)?;
     let after = second.load(args.to, &mut phase("Reading"))?;
     print_notes(&before, &after);
+
     let changes = Changes {
         before: (&before.image, before.provenance),
         after: (&after.image, after.provenance),
         show_secrets: args.show_secrets,
     };
-    let printed = report::print(|out| match args.json {
-        true => changes.write_json_of(args.topic.as_deref(), out),
-        false => changes.write_text_of(args.topic.as_deref(), out),
-    });
+    let topic = args.topic.as_deref();
+    let printed = if args.json {
+        report::print(|out| changes.write_json_of(topic, out))
+    } else {
+        report::print_lines(|out| changes.write_text_of(topic, out))
+    };
     Ok(past::exit_code(printed, &[&before, &after]))
 }
 
 /// The image at `from`; for a time before the history, the oldest one.
 fn load_first(origin: &Origin, from: Option<At>) -> Result<Past, Failure> {
     let load = |at| origin.load(at, &mut phase("Reading"));
-    load(from).or_else(|failure| {
-        let start = origin.read(|path| Ok(Start::read(path)))?;
-        let start = start.filter(|it| {
-            from.is_some_and(|from| matches!(from.0, Target::Time(_)) && it.follows(from))
-        });
-        let start = start.ok_or(failure)?;
-        report::note(&format!(
-            "--from is before the start of the history at {} (offset {}): comparing from there",
-            iso_time(start.time),
-            start.offset
-        ));
-        load(Some(start.state()))
-    })
+    let failure = match load(from) {
+        Ok(past) => return Ok(past),
+        Err(failure) => failure,
+    };
+
+    let start = origin.read(|files| Ok::<_, Failure>(Start::read(files)))?;
+    let start = start.filter(|start| {
+        from.is_some_and(|from| matches!(from.0, Target::Time(_)) && start.follows(from))
+    });
+    let start = start.ok_or(failure)?;
+    report::note(&format!(
+        "--from is before the start of the history at {} (offset {}): comparing from there",
+        iso_time(start.time),
+        start.offset
+    ));
+    load(Some(start.state()))
 }
 
 /// Prints the warnings of both images, each once.

@@ -4,8 +4,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use anyhow::{Context as _, anyhow};
 use clap::Args;
-use kraftd_common::{Failure, FailureKind};
+use kraftd_common::FailureKind;
 use kraftd_core::types::OneLine;
 use kraftd_shell::config::{self, HostPort, Scope};
 use kraftd_shell::net::Tls;
@@ -38,7 +39,7 @@ pub(super) struct HealthArgs {
 }
 
 /// Exits with 0 if the check passes, with 1 if it fails, and with 3 without a response.
-pub(super) fn run(args: &HealthArgs) -> Result<ExitCode, Failure> {
+pub(super) fn run(args: &HealthArgs) -> anyhow::Result<ExitCode> {
     let check = if args.live { "live" } else { "ready" };
     let body = request(args, check)?;
     let has_passed = body[check] == true;
@@ -56,35 +57,37 @@ pub(super) fn run(args: &HealthArgs) -> Result<ExitCode, Failure> {
     ))
 }
 
-fn request(args: &HealthArgs, check: &str) -> Result<serde_json::Value, Failure> {
+fn request(args: &HealthArgs, check: &str) -> anyhow::Result<serde_json::Value> {
     let (settings, _) =
         config::read_texts(args.command_config.as_deref(), &[]).map_err(|findings| {
-            findings
-                .iter()
-                .map(ToString::to_string)
-                .collect::<Vec<_>>()
-                .join("\n")
+            let lines = Vec::from_iter(findings.iter().map(ToString::to_string));
+            anyhow!(lines.join("\n"))
         })?;
+
     let variable = container::settings().remove(HTTP_KEY);
     let (source, listener) = match (&args.http, &variable) {
         (None, Some(listener)) => ("KAFKA_KRAFTD_HTTP_LISTENER", listener.as_str()),
         (http, _) => ("--http", http.as_deref().unwrap_or(observe::HTTP_DEFAULT)),
     };
     let (address, is_https) = Probe::address(listener)
-        .ok_or_else(|| format!("{source}: '{listener}' is not [http://|https://]HOST:PORT"))?;
+        .with_context(|| format!("{source}: '{listener}' is not [http://|https://]HOST:PORT"))?;
     let probe = Probe::new(listener, &format!("/{check}z"), settings.clone())?;
+
     let clock = Clock::start();
-    probe.send().map_err(|why| {
-        let ms = clock.now().instant.0;
-        let tls = is_https.then(|| Tls::client(&Scope::of(settings)).ok());
-        let is_silent = Duration::from_millis(ms) > EXAMINE_TIMEOUT;
-        let port = (!is_silent).then(|| examine(&address, tls.flatten().as_ref()));
-        let mismatch = port.flatten().and_then(|it| mismatch(&it, is_https));
-        FailureKind::Unreachable.with(match mismatch {
-            Some((what, remedy)) => format!("{address}: {what}: set {source} to {remedy}"),
-            None => format!("{why}; check that the node runs with this {HTTP_KEY}"),
-        })
-    })
+    let error = match probe.send() {
+        Ok(body) => return Ok(body),
+        Err(error) => error,
+    };
+
+    // A port that has been silent for so long would only delay the error further.
+    let is_silent = Duration::from_millis(clock.now().instant.0) > EXAMINE_TIMEOUT;
+    let tls = is_https.then(|| Tls::client(&Scope::of(settings)).ok());
+    let port = (!is_silent).then(|| examine(&address, tls.flatten().as_ref()));
+    let message = match port.flatten().and_then(|port| mismatch(&port, is_https)) {
+        Some((what, remedy)) => format!("{address}: {what}: set {source} to {remedy}"),
+        None => format!("{error:#}; check that the node runs with this {HTTP_KEY}"),
+    };
+    Err(FailureKind::Unreachable.with(message).into())
 }
 
 fn examine(address: &HostPort, tls: Option<&Tls>) -> Option<Port> {

@@ -4,9 +4,10 @@ use std::process::ExitCode;
 
 use clap::Args;
 use clap::error::ErrorKind;
+use console::Term;
 
 use super::usage::usage;
-use super::{access, can_stop, elect, history, protections, rehearse, report, status};
+use super::{access, can_stop, elect, fit, hint, history, protections, rehearse, report, status};
 
 /// Arguments of `help`.
 #[derive(Debug, Args)]
@@ -18,10 +19,29 @@ pub(super) struct HelpArgs {
 
 /// Prints the requested help.
 pub(super) fn run(args: &HelpArgs, all: &clap::Command) -> ExitCode {
-    match text(&args.words, all.clone()) {
-        Ok(text) => report::print(|out| out.write_all(text.as_bytes())),
-        Err(error) => usage(&error, all),
-    }
+    let text = match text(&args.words, all.clone()) {
+        Ok(text) => text,
+        Err(error) => return usage(&error, all),
+    };
+    let text = match fit::width_of(&Term::stdout()) {
+        Some(width) if args.words == ["json"] => fit_keys(&text, width),
+        Some(width) => fit::help(&text, width),
+        None => text,
+    };
+    report::print(|out| out.write_all(text.as_bytes()))
+}
+
+/// Wraps the description of the JSON keys anew. Its source is wrapped at 100 columns.
+fn fit_keys(text: &str, width: usize) -> String {
+    /// The column at which the meaning of a key starts.
+    const MEANING: usize = 25;
+
+    let joined = text.replace(&format!("\n{:MEANING$}", ""), " ");
+    let lines = joined.lines().map(|line| {
+        let indent = if line.starts_with(' ') { MEANING } else { 0 };
+        fit::wrap(line, indent, width) + "\n"
+    });
+    lines.collect()
 }
 
 fn text(words: &[String], mut all: clap::Command) -> Result<String, clap::Error> {
@@ -44,7 +64,10 @@ fn text(words: &[String], mut all: clap::Command) -> Result<String, clap::Error>
         command = match command.find_subcommand(name) {
             Some(inner) => inner.clone(),
             None => {
-                let what = format!("there is no command {name:?}");
+                let mut what = format!("there is no command {name:?}");
+                if let Some(alternative) = hint::alternative(name) {
+                    what += &format!(": {alternative}");
+                }
                 return Err(command.error(ErrorKind::InvalidSubcommand, what));
             }
         };
@@ -166,7 +189,7 @@ kraftd check-config --json: one object
   file                   the argument
   starts                 whether the controller would start
   findings               each with severity (error, unsupported, warning or note), key,
-                         value, rule and fix
+                         value, rule, fix, kind, and origin: null, or file, line, variable and flag
 ";
 
 #[cfg(test)]

@@ -4,9 +4,9 @@ use std::io::{self, Write};
 use std::ops::ControlFlow;
 use std::process::ExitCode;
 
+use anyhow::anyhow;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
-use kraftd_common::Failure;
 use kraftd_core::types::format::{clock, number};
 use kraftd_core::types::{Timestamp, quote};
 
@@ -64,7 +64,7 @@ pub(super) struct HistoryArgs {
 }
 
 /// Prints the history.
-pub(super) fn run(args: &HistoryArgs) -> Result<ExitCode, Failure> {
+pub(super) fn run(args: &HistoryArgs) -> anyhow::Result<ExitCode> {
     let remote = Remote::new(&args.source.fetch);
     let origin = remote.open_source(args.source.path(), true);
     let report = Report {
@@ -77,24 +77,32 @@ pub(super) fn run(args: &HistoryArgs) -> Result<ExitCode, Failure> {
         },
         now: Timestamp(jiff::Timestamp::now().as_millisecond()),
     };
+
     let mut outcome = None;
-    let printed = report::print(|out| {
+    let write = |out: &mut dyn Write| {
         outcome = Some(match (args.undo, args.json) {
             (true, _) => report.undo(out)?,
             (_, true) => report.json(out)?,
             _ => report.lines(out)?,
         });
         Ok(())
-    });
+    };
+    // A wrapped line would break the shell script and the JSON.
+    let printed = if args.undo || args.json {
+        report::print(write)
+    } else {
+        report::print_lines(write)
+    };
+
     let Some(History { end, .. }) = outcome.transpose()? else {
         return Ok(printed);
     };
-    end.notes.iter().for_each(|it| report::note(it));
+    end.notes.iter().for_each(|note| report::note(note));
     Ok(past::exit_code(printed, &[&end]))
 }
 
 /// The outer error is one of stdout, the inner one of the source.
-type Outcome = io::Result<Result<History, Failure>>;
+type Outcome = io::Result<anyhow::Result<History>>;
 
 struct Report<'a> {
     args: &'a HistoryArgs,
@@ -121,8 +129,9 @@ impl Report<'_> {
             }
         };
         let mut progress = |total, done| progress.at(total, done);
-        let read = |path: &_| history::read(path, span, &mut sink, &mut progress);
-        let history = self.origin.read(read);
+        let history = self
+            .origin
+            .read(|files| Ok(history::read(files, span, &mut sink, &mut progress)?));
         written.map(|()| history)
     }
 
@@ -193,9 +202,7 @@ impl Report<'_> {
             Ok(_) => {
                 let limit = number(UNDO_MAX);
                 let advice = "select fewer with --since, --topic or --type";
-                return Ok(Err(
-                    format!("more than {limit} changes to undo: {advice}").into()
-                ));
+                return Ok(Err(anyhow!("more than {limit} changes to undo: {advice}")));
             }
             failed => return Ok(failed),
         };

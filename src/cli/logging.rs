@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::cell::RefCell;
 use std::fmt::{self, Write as _};
 
+use anyhow::{Context as _, anyhow, bail};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use kraftd_core::keys::loggers::{Level, Loggers};
@@ -30,9 +31,8 @@ const PARTS: [&str; 3] = ["kraftd_core::", "kraftd_shell::", "kraftd::observer::
 /// result changes the levels later.
 ///
 /// # Errors
-/// A message if the level, the filter or the format is invalid, or if the log thread cannot be
-/// started.
-pub(super) fn start(args: &LogArgs, log4j: Option<&Logging>) -> Result<LogLevels, String> {
+/// The level, the filter or the format is invalid, or the log thread cannot be started.
+pub(super) fn start(args: &LogArgs, log4j: Option<&Logging>) -> anyhow::Result<LogLevels> {
     let environment = std::env::var("RUST_LOG").ok();
     let loggers = match log4j {
         Some(log4j) if args.log_level.is_none() && environment.is_none() => log4j.loggers.clone(),
@@ -51,13 +51,14 @@ pub(super) fn start(args: &LogArgs, log4j: Option<&Logging>) -> Result<LogLevels
         None | Some("text") => lines.event_format(KafkaLike).boxed(),
         Some("json") => lines.json().event_format(JsonLine).boxed(),
         Some(other) => {
-            return Err(format!("invalid log format {other}: use text or json"));
+            bail!("invalid log format {other}: use text or json");
         }
     };
-    let no_thread = |error| format!("cannot start the log thread: {error}");
-    stderr::start().map_err(no_thread)?;
+
+    let no_thread = "cannot start the log thread";
+    stderr::start().context(no_thread)?;
     if let Some(directory) = log4j.and_then(|log4j| log4j.directory.as_ref()) {
-        stderr::copy_to_file(directory).map_err(no_thread)?;
+        stderr::copy_to_file(directory).context(no_thread)?;
     }
 
     let (filter, handle) = reload::Layer::new(filter(&loggers));
@@ -74,14 +75,14 @@ pub(super) fn start(args: &LogArgs, log4j: Option<&Logging>) -> Result<LogLevels
 }
 
 /// The levels from the command line or, without them, from the environment.
-fn loggers(level: Option<&str>, environment: Option<&str>) -> Result<Loggers, String> {
+fn loggers(level: Option<&str>, environment: Option<&str>) -> anyhow::Result<Loggers> {
     let (level, text) = match (level, environment) {
         (Some(level), _) => {
             return match level.parse::<LevelFilter>() {
                 Ok(level) => Ok(Loggers::new(from_filter(level), [])),
-                Err(_) => Err(format!(
-                    "invalid --log-level {level}: use off, error, warn, info, debug or trace"
-                )),
+                Err(_) => {
+                    bail!("invalid --log-level {level}: use off, error, warn, info, debug or trace")
+                }
             };
         }
         (None, Some(text)) => (Level::Error, text),
@@ -96,15 +97,17 @@ fn loggers(level: Option<&str>, environment: Option<&str>) -> Result<Loggers, St
         return Ok(Loggers::new(level, []));
     }
     if directives.iter().any(|directive| directive.contains('[')) {
-        return Err(format!(
+        bail!(
             "invalid RUST_LOG={text}: kraftd has no spans and filters no fields; use a level and \
              TARGET=LEVEL, separated by commas"
-        ));
+        );
     }
+
+    // The message of the parser already includes its cause, which a context would repeat.
     let targets: Targets = directives
         .join(",")
         .parse()
-        .map_err(|error| format!("invalid RUST_LOG={text}: {error}"))?;
+        .map_err(|error| anyhow!("invalid RUST_LOG={text}: {error}"))?;
     let root = targets.default_level().unwrap_or(LevelFilter::OFF);
     let named = targets.iter();
     let named = named.map(|(target, level)| (target.to_owned(), from_filter(level)));

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use anyhow::Context as _;
 use clap::{Args, Command};
 
 use super::report;
@@ -28,9 +29,9 @@ pub(super) fn completions(args: &CompletionsArgs, mut program: Command) -> ExitC
     report::print(|out| out.write_all(&script))
 }
 
-pub(super) fn man(ManArgs { dir }: &ManArgs, program: Command) -> ExitCode {
-    match std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(program, dir)) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => report::refuse(&format!("cannot write to {}: {error}", dir.display())),
-    }
+pub(super) fn man(ManArgs { dir }: &ManArgs, program: Command) -> anyhow::Result<ExitCode> {
+    std::fs::create_dir_all(dir)
+        .and_then(|()| clap_mangen::generate_to(program, dir))
+        .with_context(|| format!("cannot write to {}", dir.display()))?;
+    Ok(ExitCode::SUCCESS)
 }

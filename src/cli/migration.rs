@@ -6,7 +6,7 @@
 use kraftd_core::controller::partitions::stop::is_true;
 use kraftd_core::image::ZkMigration;
 use kraftd_core::types::Offset;
-use kraftd_shell::config::{Config, Finding, Severity};
+use kraftd_shell::config::{Config, Finding, FindingKind, Severity};
 
 use crate::observer::metadata::origin::Origin;
 
@@ -34,6 +34,8 @@ pub(super) fn refusal(config: &Config) -> Option<Finding> {
 
     Some(Finding {
         severity: Severity::Unsupported,
+        kind: FindingKind::Value,
+        origin: None,
         key: KEY.to_owned(),
         value: Some("true".to_owned()),
         rule: format!("kraftd cannot migrate from ZooKeeper, and this node's metadata log {state}"),

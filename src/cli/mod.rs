@@ -16,9 +16,11 @@ mod container;
 mod diff;
 mod dump;
 mod elect;
+mod fit;
 pub mod fsck;
 mod health;
 mod help;
+mod hint;
 mod history;
 mod ignore;
 mod launcher;
@@ -53,13 +55,13 @@ use std::env;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use anyhow::Context as _;
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use kraftd_common::Failure;
 use kraftd_shell::config::jvm;
 use kraftd_shell::config::providers::kubernetes;
 use storage_tool::{ConfigArg, DependenciesArgs, FormatArgs, MappingArgs};
 
-use self::report::refuse;
+use self::report::StorageToolError;
 use self::start::Platform;
 use self::usage::{StartArgs, key_and_value, usage};
 
@@ -196,61 +198,74 @@ fn command() -> clap::Command {
 #[must_use]
 pub fn main() -> ExitCode {
     kubernetes::use_client(kraftd_shell::net::kubernetes::get);
+    report::exit(run())
+}
+
+fn run() -> anyhow::Result<ExitCode> {
     if let Some(line) = jvm::command_line() {
         return launcher::run(&line, command);
     }
-    let words = variables::complete(&command(), env::args_os().collect(), |it| env::var_os(it));
-    let (parsed, profile) = match words {
-        Ok(line) => (command().try_get_matches_from(line.words), line.profile),
-        Err(mistake) => return refuse(&mistake),
-    };
-    let cli = match parsed.and_then(|it| Cli::from_arg_matches(&it)) {
+
+    let arguments = env::args_os().collect();
+    let line = variables::complete(&command(), arguments, |name| env::var_os(name))?;
+    let parsed = command().try_get_matches_from(line.words);
+    let cli = match parsed.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
-        Err(error) => return usage(&error, &command()),
+        Err(error) => return Ok(usage(&error, &command())),
     };
-    if let Some(name) = profile {
+    if let Some(name) = line.profile {
         report::note(&format!("using the profile {name}"));
     }
-    match cli.command {
-        None => start::run(&cli.start, &Platform::default(), command),
-        Some(Command::Start(args)) => start::run(&args, &Platform::default(), command),
-        Some(Command::Observe(args)) => observe::run(&args),
-        Some(Command::Status(args)) => report::exit(status::run(&args)),
-        Some(Command::History(args)) => report::exit(history::run(&args)),
-        Some(Command::Access(args)) => report::exit(access::run(&args)),
-        Some(Command::CanStop(args)) => report::exit(can_stop::run(&args)),
-        Some(Command::Plan(args)) => report::exit(plan::run(&args)),
-        Some(Command::Elect(args)) => report::exit(elect::run(&args)),
-        Some(Command::Rehearse(args)) => report::exit(rehearse::run(&args)),
-        Some(Command::Protections(args)) => report::exit(protections::run(&args)),
-        Some(Command::Profile(args)) => report::exit(profile::command::run(&args)),
-        Some(Command::Move(args)) => report::exit(recover::relocate::run(&args)),
-        Some(Command::Apply(args)) => report::exit(recover::apply::run(&args)),
-        Some(Command::Version) => {
-            report::print(|out| write!(out, "{}", command().render_version()))
+
+    dispatch(cli.command.unwrap_or(Command::Start(cli.start)))
+}
+
+fn dispatch(chosen: Command) -> anyhow::Result<ExitCode> {
+    let as_storage_tool = |error| anyhow::Error::new(StorageToolError(error));
+    match chosen {
+        Command::Start(args) => start::run(&args, &Platform::default(), command),
+        Command::Container(args) => container::run(args, command),
+        Command::Observe(args) => observe::run(&args),
+        Command::Status(args) => status::run(&args),
+        Command::History(args) => history::run(&args),
+        Command::Access(args) => access::run(&args),
+        Command::CanStop(args) => can_stop::run(&args),
+        Command::Plan(args) => plan::run(&args),
+        Command::Elect(args) => elect::run(&args),
+        Command::Rehearse(args) => rehearse::run(&args),
+        Command::Protections(args) => protections::run(&args),
+        Command::Profile(args) => profile::command::run(&args),
+        Command::CheckConfig(args) => check(&args),
+        Command::Dump(args) => dump::run(&args),
+        Command::State(args) => state::run(&args),
+        Command::Diff(args) => diff::run(&args),
+        Command::Quorum(args) => quorum::run(&args),
+        Command::Fsck(args) => verify(&args),
+        Command::Backup(args) => backup::run(&args),
+        Command::Recover(args) => recover::run(&args),
+        Command::Move(args) => recover::relocate::run(&args),
+        Command::Apply(args) => recover::apply::run(&args),
+        Command::Health(args) => health::run(&args),
+        Command::Format(args) => storage_tool::format(&args).map_err(as_storage_tool),
+        Command::Info(args) => storage_tool::info(&args).map_err(as_storage_tool),
+        Command::RandomUuid => Ok(storage_tool::random_uuid()),
+        Command::VersionMapping(args) => {
+            storage_tool::version_mapping(&args).map_err(as_storage_tool)
         }
-        Some(Command::CheckConfig(args)) => check(&args),
-        Some(Command::Dump(args)) => report::exit(dump::run(&args)),
-        Some(Command::State(args)) => report::exit(state::run(&args)),
-        Some(Command::Diff(args)) => report::exit(diff::run(&args)),
-        Some(Command::Quorum(args)) => report::exit(quorum::run(&args)),
-        Some(Command::Fsck(args)) => report::exit(verify(&args)),
-        Some(Command::Backup(args)) => report::exit(backup::run(&args)),
-        Some(Command::Recover(args)) => report::exit(recover::run(&args)),
-        Some(Command::Health(args)) => report::exit(health::run(&args)),
-        Some(Command::Container(args)) => container::run(args, command),
-        Some(Command::Completions(args)) => manual::completions(&args, command()),
-        Some(Command::Man(args)) => manual::man(&args, command()),
-        Some(Command::Format(args)) => storage_tool::format(&args),
-        Some(Command::Info(args)) => storage_tool::info(&args),
-        Some(Command::RandomUuid) => storage_tool::random_uuid(),
-        Some(Command::VersionMapping(args)) => storage_tool::version_mapping(&args),
-        Some(Command::FeatureDependencies(args)) => storage_tool::feature_dependencies(&args),
-        Some(Command::Help(args)) => help::run(&args, &command()),
+        Command::FeatureDependencies(args) => {
+            storage_tool::feature_dependencies(&args).map_err(as_storage_tool)
+        }
+        Command::Completions(args) => Ok(manual::completions(&args, command())),
+        Command::Man(args) => manual::man(&args, command()),
+        Command::Version => {
+            let version = command().render_version();
+            Ok(report::print(|out| write!(out, "{version}")))
+        }
+        Command::Help(args) => Ok(help::run(&args, &command())),
     }
 }
 
-fn check(args: &CheckArgs) -> ExitCode {
+fn check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
     let CheckArgs {
         file,
         overrides,
@@ -258,19 +273,25 @@ fn check(args: &CheckArgs) -> ExitCode {
         json,
     } = args;
     let mut text = Vec::new();
-    match check_config::check_config(file, overrides, *strict, *json, &mut text) {
-        Ok(code) => report::print_found(ExitCode::from(code), &text),
-        Err(error) => refuse(&format!("the findings cannot be printed: {error}")),
-    }
+    let code = check_config::check_config(file, overrides, *strict, *json, &mut text)
+        .context("the findings cannot be printed")?;
+    Ok(print_findings(code, &text, *json))
 }
 
-fn verify(args: &FsckArgs) -> Result<ExitCode, Failure> {
+fn verify(args: &FsckArgs) -> anyhow::Result<ExitCode> {
     let mut bar = progress::Progress::new("Checking");
     let mut progress = |total, done| bar.at(total, done);
     let mut text = Vec::new();
     let code = fsck::fsck(&args.dir, args.json, &mut progress, &mut text)?;
     drop(bar);
-    Ok(report::print_found(ExitCode::from(code), &text))
+    Ok(print_findings(code, &text, args.json))
+}
+
+fn print_findings(code: u8, text: &[u8], is_json: bool) -> ExitCode {
+    if is_json {
+        return report::print_found(code.into(), text);
+    }
+    report::print_text(code.into(), &String::from_utf8_lossy(text))
 }
 
 #[cfg(test)]

@@ -4,8 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use kraftd_common::Failure;
-use kraftd_common::FailureKind;
+use kraftd_common::{Failure, FailureKind};
 use kraftd_shell::server::brokers::BROKER_TIMEOUT;
 
 use super::addresses::FetchArgs;
@@ -81,16 +80,11 @@ pub(super) struct ObserveArgs {
 }
 
 /// Observes until a signal stops it.
-pub(super) fn run(args: &ObserveArgs) -> ExitCode {
-    let code = super::report::exit(observe(args).map(|()| ExitCode::SUCCESS));
-    runtime::stderr::flush();
-    code
-}
-
-fn observe(args: &ObserveArgs) -> Result<(), Failure> {
+pub(super) fn run(args: &ObserveArgs) -> anyhow::Result<ExitCode> {
     let _levels = logging::start(&args.logs, None)?;
     let remote = &Remote::new(&args.fetch);
     let is_awaited = remote.awaits_broker();
+
     let min_isr = args
         .min_isr
         .map(|value| format!("min.insync.replicas={value}"));
@@ -118,6 +112,7 @@ fn observe(args: &ObserveArgs) -> Result<(), Failure> {
     for warning in &client.warnings {
         tracing::warn!("{warning}");
     }
+
     let temporary;
     let dir = match &args.dir {
         Some(dir) => dir,
@@ -133,9 +128,10 @@ fn observe(args: &ObserveArgs) -> Result<(), Failure> {
             .then(|| entrance(remote, is_awaited, why_hidden))
             .transpose()?,
         dir: dir.to_path_buf(),
-        cluster_id: match is_awaited {
-            true => args.fetch.cluster_id.clone(),
-            false => remote.cluster_id()?,
+        cluster_id: if is_awaited {
+            args.fetch.cluster_id.clone()
+        } else {
+            remote.cluster_id()?
         },
         follow: args
             .follow
@@ -148,6 +144,7 @@ fn observe(args: &ObserveArgs) -> Result<(), Failure> {
         copies_once: false,
         wants_history: true,
     };
+
     let what = if args.follow {
         "--follow"
     } else {
@@ -157,7 +154,7 @@ fn observe(args: &ObserveArgs) -> Result<(), Failure> {
         .run()
         .map_err(|failure| remote.without_log(what, failure))?;
     tracing::info!("kraftd stopped");
-    Ok(())
+    Ok(ExitCode::SUCCESS)
 }
 
 fn entrance(

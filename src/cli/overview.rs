@@ -4,6 +4,8 @@ use std::fmt::Write as _;
 
 use clap::Command;
 
+use super::fit::EXAMPLE;
+
 /// Headings, and below each its commands as examples.
 const GROUPS: &str = "\
 Ask:
@@ -56,7 +58,7 @@ pub(super) fn arrange(mut all: Command) -> Command {
         };
         let about = command.get_about().map(ToString::to_string);
         let _ = writeln!(list, "  {name:<22}{}", about.unwrap_or_default());
-        let mut example = format!("Example:\n  kraftd {line}");
+        let mut example = format!("{EXAMPLE}\n  kraftd {line}");
         if command
             .get_arguments()
             .any(|it| it.get_id() == "bootstrap_controller")

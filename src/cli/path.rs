@@ -4,17 +4,21 @@ use std::path::{Path, PathBuf};
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
 
+#[derive(Debug, thiserror::Error)]
+#[error("this argument cannot be stdin or stdout (-): name a file or directory")]
+pub(super) struct StreamNotAllowed;
+
 /// Whether an argument means stdin or stdout by convention.
 pub(super) fn is_stream(path: &Path) -> bool {
     path == Path::new("-")
 }
 
 /// Rejects `-`, which would silently be a file of that name.
-pub(super) fn named<P: AsRef<Path>>(path: P) -> Result<P, &'static str> {
-    match is_stream(path.as_ref()) {
-        true => Err("this argument cannot be stdin or stdout (-): name a file or directory"),
-        false => Ok(path),
+pub(super) fn named<P: AsRef<Path>>(path: P) -> Result<P, StreamNotAllowed> {
+    if is_stream(path.as_ref()) {
+        return Err(StreamNotAllowed);
     }
+    Ok(path)
 }
 
 /// [`named`] as the parser of an argument.

@@ -6,8 +6,8 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use anyhow::{Context as _, bail};
 use clap::{ArgGroup, Args};
-use kraftd_common::Failure;
 use kraftd_core::image::FoundPartition;
 use kraftd_core::types::format::{bytes, count, number};
 use kraftd_diagnosis::facts::needs::Need;
@@ -67,10 +67,10 @@ fn parse_pattern(text: &str) -> Result<Regex, regex::Error> {
 }
 
 /// What the source cannot show. Refuses a source on which no plan can stand.
-fn warnings(seen: &Observation) -> Result<Vec<String>, Failure> {
+fn warnings(seen: &Observation) -> anyhow::Result<Vec<String>> {
     let source = &seen.cluster.source;
     if seen.doubts().contains(&Doubt::LacksRecords) {
-        return Err("records are missing, so the replicas may be outdated".into());
+        bail!("records are missing, so the replicas may be outdated");
     }
     let Some(view) = source.broker_view() else {
         return Ok(Vec::from_iter(seen.staleness()));
@@ -91,28 +91,35 @@ fn warnings(seen: &Observation) -> Result<Vec<String>, Failure> {
 }
 
 /// Also returns a warning if a broker does not tell.
-fn space(remote: &Remote, seen: &Observation) -> Result<(Space, Option<String>), Failure> {
+fn space(remote: &Remote, seen: &Observation) -> anyhow::Result<(Space, Option<String>)> {
     let Some(brokers) = remote.brokers()? else {
         return Ok(Default::default());
     };
     let level = seen.cluster.quorum.disk_warn_percent(seen.image());
-    network::with_client(remote.broker_client()?, None, async |client: &Client| {
-        brokers.space(&client.settings, seen.image(), level).await
-    })
+    let query = async |client: &Client| brokers.space(&client.settings, seen.image(), level).await;
+    Ok(network::with_client(remote.broker_client()?, None, query)?)
 }
 
-pub(super) fn run(args: &PlanArgs) -> Result<ExitCode, Failure> {
+pub(super) fn run(args: &PlanArgs) -> anyhow::Result<ExitCode> {
     let wanted = Wanted {
         min_isr: args.min_isr,
         ..Wanted::default()
     };
     let mut collector = Collector::new(&args.source, wanted);
     let seen = collector.observe_metadata()?;
-    let (image, quorum, warnings) = (seen.image(), &seen.cluster.quorum, warnings(&seen)?);
-    let selects = |name: &str| args.topic.as_ref().is_none_or(|it| it.is_match(name));
-    if args.topic.is_some() && !image.topics_unordered().any(|it| selects(it.name())) {
-        return Err("no topic matches --topic; for a prefix, write 'NAME.*'".into());
+    let image = seen.image();
+    let quorum = &seen.cluster.quorum;
+    let warnings = warnings(&seen)?;
+
+    let selects = |name: &str| {
+        args.topic
+            .as_ref()
+            .is_none_or(|pattern| pattern.is_match(name))
+    };
+    if args.topic.is_some() && !image.topics_unordered().any(|topic| selects(topic.name())) {
+        bail!("no topic matches --topic; for a prefix, write 'NAME.*'");
     }
+
     let (silent, _) = absent(image, quorum, &BTreeSet::new());
     let request = Request {
         silent: &Vec::from_iter(silent),
@@ -126,21 +133,22 @@ pub(super) fn run(args: &PlanArgs) -> Result<ExitCode, Failure> {
         ignores_racks: args.disable_rack_aware,
         min_isr: seen.min_isr(),
     };
+
     let (space, unknown) = space(&collector.remote, &seen)?;
     let mut plan = Plan::within(image, request, &space)?;
     plan.warnings.extend(unknown);
     if seen.subject().lacks(Need::Moves) {
         plan.moves
             .iter()
-            .try_for_each(|it| it.check_at_rest(image))?;
+            .try_for_each(|planned| planned.check_at_rest(image))?;
     }
     plan.warnings.extend(warnings);
     publish(args, &plan, space.is_known())
 }
 
 /// The files come first: a plan without its rollback must not be executed.
-fn publish(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> Result<ExitCode, Failure> {
-    let failed = |path: &Path, error| format!("cannot create {}: {error}", path.display());
+fn publish(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> anyhow::Result<ExitCode> {
+    let failed = |path: &Path| format!("cannot create {}", path.display());
     let save = |path: &Path, moves: &[Move<'_>], is_inverse| {
         let written = File::create_new(path)
             .map(BufWriter::new)
@@ -148,26 +156,25 @@ fn publish(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> Result<ExitCode
                 write(&mut file, moves, is_inverse)?;
                 file.flush()
             });
-        written.map_err(|error| failed(path, error))
+        written.with_context(|| failed(path))
     };
     if let Some(path) = &args.rollback {
         save(path, &plan.moves, true)?;
     }
     if let Some(dir) = &args.batches {
-        fs::create_dir(dir).map_err(|error| failed(dir, error))?;
+        fs::create_dir(dir).with_context(|| failed(dir))?;
         for (number, batch) in (1..).zip(plan.moves.chunks(BATCH)) {
             save(&dir.join(format!("rollback-{number:05}.json")), batch, true)?;
             save(&dir.join(format!("batch-{number:05}.json")), batch, false)?;
         }
     }
+
     report::complain(&summary(args, plan, has_sizes));
     let printed = report::print(|out| write(out, &plan.moves, false));
-    Ok(
-        match printed == ExitCode::SUCCESS && !plan.failures.is_empty() {
-            true => ExitCode::from(2),
-            false => printed,
-        },
-    )
+    if printed == ExitCode::SUCCESS && !plan.failures.is_empty() {
+        return Ok(ExitCode::from(2));
+    }
+    Ok(printed)
 }
 
 fn write(out: &mut dyn Write, moves: &[Move<'_>], is_inverse: bool) -> io::Result<()> {

@@ -3,8 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use anyhow::{Context as _, anyhow, bail};
 use clap::Args;
-use kraftd_common::{Failure, FailureKind};
+use kraftd_common::FailureKind;
 use kraftd_core::types::protection::{Force, Protection};
 use kraftd_diagnosis::Severity;
 use kraftd_diagnosis::protections::Table;
@@ -42,14 +43,15 @@ pub(super) struct ProtectionsArgs {
     json: bool,
 }
 
-pub(super) fn run(args: &ProtectionsArgs) -> Result<ExitCode, Failure> {
+pub(super) fn run(args: &ProtectionsArgs) -> anyhow::Result<ExitCode> {
     let table = match &args.file {
         Some(file) => of_file(file, &args.fetch)?,
         None => of_cluster(&args.fetch)?,
     };
-    let text = match args.json {
-        true => format!("{}\n", table.json()),
-        false => text(&table, args.file.is_some()),
+    let text = if args.json {
+        format!("{}\n", table.json())
+    } else {
+        text(&table, args.file.is_some())
     };
     let code = match table.force() {
         Force::On | Force::Unused => 0,
@@ -59,42 +61,44 @@ pub(super) fn run(args: &ProtectionsArgs) -> Result<ExitCode, Failure> {
     Ok(report::print_found(ExitCode::from(code), text.as_bytes()))
 }
 
-fn of_cluster(fetch: &FetchArgs) -> Result<Table, Failure> {
+fn of_cluster(fetch: &FetchArgs) -> anyhow::Result<Table> {
     let facts = Remote::new(fetch).controller_facts()?;
     if facts.quorum.voters.is_empty() {
         let why = collect::findings_of_quorum(&facts)
             .into_iter()
             .map(|found| format!(" {} {}", found.text, found.advice));
         let text = format!("the voters are unknown.{}", String::from_iter(why));
-        return Err(FailureKind::Unreachable.with(text));
+        return Err(FailureKind::Unreachable.with(text).into());
     }
     Ok(Table::of(&facts.quorum))
 }
 
-fn of_file(file: &Path, fetch: &FetchArgs) -> Result<Table, Failure> {
+fn of_file(file: &Path, fetch: &FetchArgs) -> anyhow::Result<Table> {
     let (loaded, logins) = configuration::load(file, &[]).map_err(|findings| {
         let refusals = findings.into_iter().filter(Finding::refuses);
         let lines = String::from_iter(refusals.map(|found| format!("\n  {found}")));
-        format!("kraftd would not start with {}:{lines}", file.display())
+        anyhow!("kraftd would not start with {}:{lines}", file.display())
     })?;
-    let (config, dir) = (&loaded.config, &loaded.config.metadata_log_dir);
+    let config = &loaded.config;
+
+    let dir = &config.metadata_log_dir;
     if !fetch.remote.is_given() && !dir.join(PARTITION_DIR).exists() {
-        return Err(format!(
+        bail!(
             "{} has no metadata log that names the brokers: add --profile NAME, or \
              --bootstrap-controller",
             dir.display()
-        )
-        .into());
+        );
     }
     let past = remote::load(&Remote::new(fetch).open(Some(dir), false)?, false)?.known()?;
     let cluster_id = past
         .cluster
         .as_deref()
-        .ok_or("the metadata does not name its cluster")?;
+        .context("the metadata does not name its cluster")?;
+
     let offset = past.provenance.offset;
     let trial = runtime::try_file(config, logins, &past.image, offset, cluster_id);
     let standings = network::block_on(trial)??;
-    Ok(Table([(config.node_id, standings)].into()))
+    Ok(Table::of_voter(config.node_id, standings))
 }
 
 const fn severity(force: Force) -> Option<Severity> {
@@ -108,15 +112,12 @@ const fn severity(force: Force) -> Option<Severity> {
 
 fn text(table: &Table, is_of_file: bool) -> String {
     let mut out = Text::for_stdout();
-    let headings = Vec::from_iter(table.0.keys().map(|id| format!("VOTER {id}  ")));
-    out.row(&format!(
-        "{:18}{}WHAT IT DOES",
-        "PROTECTION",
-        headings.concat()
-    ));
+    let headings = Vec::from_iter(table.columns.keys().map(|id| format!("VOTER {id}  ")));
+    let heading = format!("{:18}{}", "PROTECTION", headings.concat());
+    out.row_with_prose(&[(None, heading)], "WHAT IT DOES");
     for protection in Protection::ALL {
         let mut cells = vec![(None, format!("{:18}", protection.name()))];
-        for (column, heading) in table.0.values().zip(&headings) {
+        for (column, heading) in table.columns.values().zip(&headings) {
             let force = column[protection as usize].force;
             cells.push((
                 severity(force),
@@ -140,7 +141,7 @@ fn text(table: &Table, is_of_file: bool) -> String {
         );
         out.prose(2, &limit.example.remedy);
     }
-    let mut all = table.0.values().flatten();
+    let mut all = table.columns.values().flatten();
     let has_exception = all.any(|own| own.force == Force::On && !own.protection.is_report());
     let what = match table.force() {
         Force::On => "all default protections. The unused ones are optional",

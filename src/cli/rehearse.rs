@@ -4,7 +4,6 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use kraftd_common::{Failure, FailureKind};
 
 use super::addresses::SourceArgs;
 use super::check_config::{self, FINE};
@@ -58,57 +57,58 @@ pub(super) struct RehearseArgs {
     json: bool,
 }
 
-pub(super) fn run(args: &RehearseArgs) -> Result<ExitCode, Failure> {
-    let (mut checked, mut starts) = (Vec::new(), true);
+pub(super) fn run(args: &RehearseArgs) -> anyhow::Result<ExitCode> {
+    let mut checked = Vec::new();
+    let mut starts = true;
     let settings = runtime::settings_in(args.config.as_deref())?;
     if let Some(file) = &args.config {
         let code = check_config::check_config(file, &[], false, args.json, &mut checked);
-        starts = code.is_ok_and(|it| it == FINE);
+        starts = code.is_ok_and(|code| code == FINE);
     }
+
     let origin = Remote::new(&args.source.fetch).open_source(args.source.path(), true)?;
-    let read = |path: &_| {
+    let (mut rehearsal, past) = origin.read(|files| {
         rehearsal::read(
-            path,
+            files,
             origin.committed(),
             &settings,
             &mut phase("Rehearsing"),
         )
-    };
-    let (mut rehearsal, past) = origin.read(read)?;
-    rehearsal::silently(|| rehearsal.finish()).map_err(|why| FailureKind::Unreadable.with(why))?;
-    past.notes
-        .iter()
-        .filter(|_| past.lacks_records)
-        .for_each(|note| report::note(note));
-    let (found, counts) = (&rehearsal.report, rehearsal.report.counts);
-    let differs = counts.different > counts.known;
+    })?;
+    rehearsal::silently(|| rehearsal.finish())?;
+    if past.lacks_records {
+        past.notes.iter().for_each(|note| report::note(note));
+    }
+
+    let found = &rehearsal.report;
+    let differs = found.counts.different > found.counts.known;
     let doubt = rehearsal::doubt(found, !past.lacks_records);
-    let text = if args.json {
-        let mut document = rehearsal::json(found);
-        document["complete"] = (!past.lacks_records).into();
-        document["config"] = serde_json::from_slice(&checked).unwrap_or_default();
-        format!("{document}\n").into_bytes()
-    } else {
-        let mut lines = rehearsal::text(found, doubt.as_deref());
-        lines.extend((differs && args.config.is_none()).then(|| HINT.to_owned()));
-        let roles = settings.static_configs.get("process.roles");
-        let is_combined =
-            roles.is_some_and(|it| it.contains("broker") && it.contains("controller"));
-        let next = is_combined
-            .then_some(COMBINED)
-            .or_else(|| (found.is_partial() && !differs).then_some(MORE));
-        lines.extend(
-            String::from_utf8_lossy(&checked)
-                .lines()
-                .chain(next)
-                .map(str::to_owned),
-        );
-        (lines.join("\n") + "\n").into_bytes()
-    };
-    let code = match (differs || !starts, doubt.is_some()) {
+    let code = ExitCode::from(match (differs || !starts, doubt.is_some()) {
         (true, _) => 2,
         (false, true) => 3,
         (false, false) => 0,
-    };
-    Ok(report::print_found(ExitCode::from(code), &text))
+    });
+
+    if args.json {
+        let mut document = rehearsal::json(found);
+        document["complete"] = (!past.lacks_records).into();
+        document["config"] = serde_json::from_slice(&checked).unwrap_or_default();
+        return Ok(report::print_found(
+            code,
+            format!("{document}\n").as_bytes(),
+        ));
+    }
+
+    let mut lines = rehearsal::text(found, doubt.as_deref());
+    if differs && args.config.is_none() {
+        lines.push(HINT.to_owned());
+    }
+    lines.extend(String::from_utf8_lossy(&checked).lines().map(str::to_owned));
+    let roles = settings.static_configs.get("process.roles");
+    if roles.is_some_and(|roles| roles.contains("broker") && roles.contains("controller")) {
+        lines.push(COMBINED.to_owned());
+    } else if found.is_partial() && !differs {
+        lines.push(MORE.to_owned());
+    }
+    Ok(report::print_text(code, &(lines.join("\n") + "\n")))
 }

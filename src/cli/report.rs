@@ -1,16 +1,29 @@
-//! Output of the commands: results on stdout, notes on stderr.
+//! Output of the commands: results on stdout, notes and errors on stderr.
+//!
+//! [`exit`] is the one place where an error becomes its message and its exit code.
 
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
 
+use anstream::AutoStream;
+use anyhow::anyhow;
+use clap::error::ContextValue;
+use console::Term;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_diagnosis::Severity;
 
+use super::fit::{self, TextLines};
 use super::terminal::Text;
 use crate::observer::metadata::text::one_line;
 use crate::runtime::stderr;
 
 const TITLE: &str = "kraftd:";
+
+/// An error of a command of `kafka-storage.sh`. It is printed without the prefix `kraftd:`, because
+/// scripts compare it with Kafka's.
+#[derive(Debug, thiserror::Error)]
+#[error("{0:#}")]
+pub(super) struct StorageToolError(pub(super) anyhow::Error);
 
 /// Escapes control characters, which names from files and from the cluster can contain.
 fn plain(text: &str) -> String {
@@ -25,7 +38,8 @@ pub(super) fn note(text: &str) {
     });
 }
 
-fn error(text: &str) {
+/// Prints an error after which the command goes on. A command that ends returns its error.
+pub(super) fn error(text: &str) {
     say(text, |out, first| out.error(TITLE, first));
 }
 
@@ -54,7 +68,7 @@ fn print_then(code: ExitCode, write: impl FnOnce(&mut dyn Write) -> io::Result<(
     match write(&mut out).and_then(|()| out.flush()) {
         Ok(()) => code,
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => code,
-        Err(error) => refuse(&format!("the result cannot be printed: {error}")),
+        Err(error) => exit(Err(anyhow!("the result cannot be printed: {error}"))),
     }
 }
 
@@ -63,20 +77,106 @@ pub(super) fn print_found(code: ExitCode, text: &[u8]) -> ExitCode {
     print_then(code, |out| out.write_all(text))
 }
 
-/// The exit code of a command. Reports its failure on stderr.
-pub(super) fn exit(result: Result<ExitCode, Failure>) -> ExitCode {
-    result.unwrap_or_else(|failure| {
-        error(&failure.text);
-        ExitCode::from(match failure.kind {
-            FailureKind::Unreachable | FailureKind::Rejected | FailureKind::Denied => 3,
-            FailureKind::Invalid | FailureKind::NotFound | FailureKind::Hidden => 1,
-            FailureKind::Unreadable | FailureKind::TooNew => 1,
-        })
+/// Like [`print`], for prose and tables: escapes each line, and wraps it in a terminal. JSON, shell
+/// scripts and text with colour must not pass through here.
+pub(super) fn print_lines(write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> ExitCode {
+    print(|out| write_lines(out, fit::width_of(&Term::stdout()), write))
+}
+
+/// Like [`print_lines`], for finished text. Returns `code`, unless printing failed.
+pub(super) fn print_text(code: ExitCode, text: &str) -> ExitCode {
+    let width = fit::width_of(&Term::stdout());
+    print_then(code, |out| {
+        write_lines(out, width, |out| out.write_all(text.as_bytes()))
     })
 }
 
-/// Reports a failure on stderr.
-pub(super) fn refuse(reason: &str) -> ExitCode {
-    error(reason);
-    ExitCode::FAILURE
+/// Like [`print_text`], but never wraps: for properties, and the output of Kafka's tools.
+pub(super) fn print_unwrapped(code: ExitCode, text: &str) -> ExitCode {
+    print_found(code, plain(text).as_bytes())
+}
+
+fn write_lines(
+    out: &mut dyn Write,
+    width: Option<usize>,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut lines = TextLines::new(out, width);
+    write(&mut lines)?;
+    lines.flush()
+}
+
+/// Prints help to stdout, or a mistake in the command line to stderr.
+pub(super) fn print_usage(error: &clap::Error) {
+    // clap quotes a wrong argument as it is, and its control characters must not pass as colour.
+    let has_control = |(_, value): (_, &ContextValue)| match value {
+        ContextValue::String(argument) => one_line(argument) != *argument,
+        _ => false,
+    };
+    let text = if error.context().any(has_control) {
+        plain(&error.render().to_string())
+    } else {
+        error.render().ansi().to_string()
+    };
+
+    let (terminal, mut out): (_, Box<dyn Write>) = if error.use_stderr() {
+        (Term::stderr(), Box::new(AutoStream::auto(io::stderr())))
+    } else {
+        (Term::stdout(), Box::new(AutoStream::auto(io::stdout())))
+    };
+    let text = match fit::width_of(&terminal) {
+        Some(width) => fit::help(&text, width),
+        None => text,
+    };
+    // If the stream is closed, the message cannot be delivered.
+    let _ = out.write_all(text.as_bytes());
+}
+
+/// The exit code of a command. Prints its error to stderr, after all pending log lines.
+pub(super) fn exit(result: anyhow::Result<ExitCode>) -> ExitCode {
+    let code = result.unwrap_or_else(|failed| {
+        let message = format!("{failed:#}");
+        if failed.is::<StorageToolError>() {
+            complain(&message);
+        } else {
+            error(&message);
+        }
+        exit_code(&failed)
+    });
+    stderr::flush();
+    code
+}
+
+fn exit_code(error: &anyhow::Error) -> ExitCode {
+    match kind_of(error) {
+        FailureKind::Unreachable | FailureKind::Rejected | FailureKind::Denied => ExitCode::from(3),
+        FailureKind::Invalid | FailureKind::NotFound | FailureKind::Hidden => ExitCode::FAILURE,
+        FailureKind::Unreadable | FailureKind::TooNew => ExitCode::FAILURE,
+    }
+}
+
+/// The kind of the outermost [`Failure`]. Any other error is one of the arguments or the machine.
+fn kind_of(error: &anyhow::Error) -> FailureKind {
+    let failure = error
+        .chain()
+        .find_map(|cause| cause.downcast_ref::<Failure>());
+    failure.map_or(FailureKind::Invalid, |failure| failure.kind)
+}
+
+/// An error with its kind and its whole message, for the diagnosis, which keeps and copies errors.
+pub(super) fn as_failure(error: anyhow::Error) -> Failure {
+    kind_of(&error).with(format!("{error:#}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failure_below_a_context_selects_the_exit_code() {
+        let failed = |kind: FailureKind| anyhow::Error::new(kind.with("why")).context("what");
+        assert_eq!(exit_code(&failed(FailureKind::Denied)), ExitCode::from(3));
+        assert_eq!(exit_code(&failed(FailureKind::TooNew)), ExitCode::FAILURE);
+        assert_eq!(exit_code(&anyhow!("why")), ExitCode::FAILURE);
+    }
 }

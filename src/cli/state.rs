@@ -4,8 +4,8 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use anyhow::bail;
 use clap::Args;
-use kraftd_common::Failure;
 use kraftd_core::types::shell::word;
 
 use super::addresses::FetchArgs;
@@ -49,41 +49,38 @@ pub(super) struct StateArgs {
 }
 
 /// Prints the state.
-pub(super) fn run(args: &StateArgs) -> Result<ExitCode, Failure> {
+pub(super) fn run(args: &StateArgs) -> anyhow::Result<ExitCode> {
     let origin = Remote::new(&args.fetch).open(args.source.as_deref(), args.at.is_some())?;
     // With a cluster, the first argument is the selector.
     let first = args
         .source
         .as_ref()
         .filter(|_| origin.committed().is_some());
-    let selector = first.map_or_else(|| args.selector.as_str().into(), |it| it.to_string_lossy());
+    let selector = first.map_or_else(
+        || args.selector.as_str().into(),
+        |path| path.to_string_lossy(),
+    );
+
     let past = origin.load(args.at, &mut phase("Reading"))?;
     for note in &past.notes {
         report::note(note);
     }
+
     let view = View {
         image: &past.image,
         provenance: past.provenance,
         show_secrets: args.show_secrets,
     };
-    let (_, node) = match view.find(&selector) {
-        Ok(found) => found,
-        Err(unknown) => {
-            let printed = explain(&unknown, view, args.json);
-            return Ok(past::exit_code(printed, &[&past]));
-        }
+    let printed = match view.find(&selector) {
+        Ok((_, node)) if args.json => report::print(|out| json::of(view, node).write_line(out)),
+        Ok((_, node)) => report::print_lines(|out| text::write(view, node, out)),
+        Err(unknown) => explain(&unknown, view, args.json)?,
     };
-    let printed = report::print(|out| {
-        if !args.json {
-            return text::write(view, node, out);
-        }
-        json::of(view, node).write_line(out)
-    });
     Ok(past::exit_code(printed, &[&past]))
 }
 
 /// Responds to a selector without a node.
-fn explain(unknown: &Unknown, view: View<'_>, is_json: bool) -> ExitCode {
+fn explain(unknown: &Unknown, view: View<'_>, is_json: bool) -> anyhow::Result<ExitCode> {
     let name = unknown.name.split('/').next().unwrap_or_default();
     let topic = match &*unknown.path {
         "configs" => name.strip_prefix("TOPIC:"),
@@ -91,18 +88,21 @@ fn explain(unknown: &Unknown, view: View<'_>, is_json: bool) -> ExitCode {
         "" | "topics" if unknown.near.is_empty() => Some(name),
         _ => None,
     };
+
     match topic {
-        Some(topic) if view.image.topic_by_name(topic).is_none() => report::refuse(&format!(
+        Some(topic) if view.image.topic_by_name(topic).is_none() => bail!(
             "{unknown}. If the topic was deleted, `kraftd history --topic {}` on the same source \
              shows when, and `--type topic --undo` its definition.",
             word(topic)
-        )),
+        ),
         Some(topic) if unknown.path == "configs" && name == unknown.name => {
-            report::print(|out| match is_json {
-                true => writeln!(out, "{{}}"),
-                false => writeln!(out, "{} has no overrides.", text::one_line(topic)),
-            })
+            let line = if is_json {
+                "{}".to_owned()
+            } else {
+                format!("{} has no overrides.", text::one_line(topic))
+            };
+            Ok(report::print(|out| writeln!(out, "{line}")))
         }
-        _ => report::refuse(&format!("{unknown}.")),
+        _ => bail!("{unknown}."),
     }
 }

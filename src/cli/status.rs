@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use kraftd_common::{Failure, FailureKind};
+use kraftd_common::FailureKind;
 use kraftd_diagnosis::{Scope, Severity, Subject, diagnose};
 
 use super::addresses::SourceArgs;
@@ -75,7 +75,7 @@ impl StatusArgs {
     }
 }
 
-pub(super) fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
+pub(super) fn run(args: &StatusArgs) -> anyhow::Result<ExitCode> {
     let wanted = Wanted {
         history: true,
         proof: false,
@@ -93,20 +93,23 @@ pub(super) fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
     let seen = collector.observe()?;
     let mut seen = collector.watch(seen, &extent)?;
     seen.count();
+
     let subject = Subject {
         scope: args.scope(),
         lists_all: args.all,
         ..seen.subject()
     };
     if let Some(sentence) = subject.why_invalid() {
-        return Err(FailureKind::NotFound.with(sentence));
+        return Err(FailureKind::NotFound.with(sentence).into());
     }
+
     let acceptance = args.ignore.acceptance()?;
     let verdict = diagnose(&subject, &acceptance);
     acceptance
         .notes(&verdict, seen.now)
         .iter()
         .for_each(|note| report::note(note));
+
     let connection = collector.remote.connection();
     let subject = Some(&subject).filter(|_| seen.cluster.source.has_metadata());
     let text = if args.json {

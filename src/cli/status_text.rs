@@ -238,7 +238,7 @@ fn lowercase(sentence: &str) -> String {
 fn headline(finding: &Finding, subject: Option<&Subject<'_>>) -> String {
     let text = lowercase(&finding.text);
     let now = subject.map(|subject| subject.now);
-    match now.and_then(|now| Some(age_ms(finding.closing_time(now)?, now))) {
+    match now.and_then(|now| Some(age_ms(finding.closing_time()?, now))) {
         Some(ms) => format!("{}, {} ago.", text.trim_end_matches('.'), duration(ms)),
         None => text,
     }

@@ -10,6 +10,7 @@ use console::{Term, measure_text_width};
 use kraftd_diagnosis::Severity;
 use regex::Regex;
 
+use super::fit::{self, COLUMN_MIN};
 use crate::observer::metadata::text::one_line;
 
 /// Longer lines are hard to read, even in a wide terminal.
@@ -53,9 +54,7 @@ impl Text {
     fn new(terminal: &Term, colour: ColorChoice) -> Self {
         Self {
             out: String::new(),
-            width: terminal
-                .size_checked()
-                .map(|(_, columns)| WIDTH_MAX.min(columns.into())),
+            width: fit::width_of(terminal).map(|columns| columns.min(WIDTH_MAX)),
             has_colour: terminal.is_term() && colour != ColorChoice::Never,
         }
     }
@@ -68,6 +67,36 @@ impl Text {
     /// A row of a table, which never wraps.
     pub(super) fn row(&mut self, text: &str) {
         self.out += &(one_line(text) + "\n");
+    }
+
+    /// An empty line and aligned columns; the first row has the headings. Columns that do not fit
+    /// the terminal go to a further table, which repeats the first column.
+    pub(super) fn table<const N: usize>(&mut self, rows: &[[String; N]]) {
+        let widths: [usize; N] = std::array::from_fn(|at| {
+            let cells = rows.iter().map(|row| row[at].len());
+            cells.max().unwrap_or(0)
+        });
+
+        let mut parts = vec![vec![0]];
+        let mut used = widths[0];
+        for (at, width) in widths.iter().enumerate().skip(1) {
+            if at > 1 && self.width.is_some_and(|limit| used + 2 + width > limit) {
+                parts.push(vec![0]);
+                used = widths[0];
+            }
+            parts.last_mut().expect("it starts with one part").push(at);
+            used += 2 + width;
+        }
+
+        for columns in parts {
+            self.row("");
+            for row in rows {
+                let cells = columns
+                    .iter()
+                    .map(|&at| format!("{:1$}  ", row[at], widths[at]));
+                self.row(String::from_iter(cells).trim_end());
+            }
+        }
     }
 
     /// An empty line between items, which wrapped lines would otherwise blur.
@@ -97,7 +126,6 @@ impl Text {
     /// A row of a table whose last cell is prose. That cell wraps within its column, or gets lines
     /// of its own if the column is narrow.
     pub(super) fn row_with_prose(&mut self, cells: &[(Option<Severity>, String)], text: &str) {
-        const COLUMN_MIN: usize = 30;
         let mut column = 0;
         for (severity, cell) in cells {
             self.push_styled(severity.map(style).unwrap_or_default(), &one_line(cell));
@@ -189,6 +217,27 @@ mod tests {
             "    of its row",
         ];
         assert_eq!(written(Some(40), true), lines);
+    }
+
+    #[test]
+    fn wide_table_splits_only_in_a_terminal() {
+        let rows = [["NODE", "ADDRESS", "ROLE"], ["1", "ctl-1:9093", "leader"]];
+        let table = |width| {
+            let mut text = Text {
+                width,
+                ..Text::default()
+            };
+            text.table(&rows.map(|row| row.map(str::to_owned)));
+            text.out
+        };
+        assert_eq!(
+            table(Some(20)),
+            "\nNODE  ADDRESS\n1     ctl-1:9093\n\nNODE  ROLE\n1     leader\n"
+        );
+        assert_eq!(
+            table(None),
+            "\nNODE  ADDRESS     ROLE\n1     ctl-1:9093  leader\n"
+        );
     }
 
     #[test]

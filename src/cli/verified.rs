@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use kraftd_common::Failure;
+use anyhow::bail;
 use kraftd_core::records::{Record, VersionedRecord};
 use kraftd_core::types::Offset;
 use kraftd_shell::storage::backup::rebuild::{Quorum, Sink};
@@ -19,30 +19,28 @@ use crate::observer::metadata::past::Past;
 pub(crate) type Phase = fn(&'static str) -> Box<dyn FnMut(u64, u64)>;
 
 /// The quorum of `past`, which was read from `origin` and must be a state that a cluster had.
-pub(crate) fn quorum(origin: &Origin, past: &Past) -> Result<Quorum, Failure> {
+pub(crate) fn quorum(origin: &Origin, past: &Past) -> anyhow::Result<Quorum> {
     let last = past.provenance.offset;
     if last < Offset::ZERO || past.image.features().metadata_version().is_none() {
-        return Err(format!(
+        bail!(
             "{} has no metadata of a cluster that has run; a checkpoint needs its original name, \
              OFFSET-EPOCH.checkpoint",
-            origin.path().display()
-        )
-        .into());
+            origin.name().display()
+        );
     }
-    origin.read(|path| Ok(Quorum::read(path, last)?))
+    origin.read(|files| Ok(Quorum::read(files, last)?))
 }
 
 /// The cluster id of the files or of `--cluster-id`, which must agree.
-pub(crate) fn cluster_id(found: Option<&str>, given: Option<&str>) -> Result<String, Failure> {
+pub(crate) fn cluster_id(found: Option<&str>, given: Option<&str>) -> anyhow::Result<String> {
     match (found, given) {
         (Some(found), Some(given)) if found != given => {
-            Err(format!("the source is of cluster {found}, but --cluster-id is {given}").into())
+            bail!("the source is of cluster {found}, but --cluster-id is {given}")
         }
         (Some(id), _) | (_, Some(id)) if !id.is_empty() => Ok(id.to_owned()),
-        _ => Err(
-            "the source does not name its cluster: pass --cluster-id, as in the \
-                  meta.properties of a broker"
-                .into(),
+        _ => bail!(
+            "the source does not name its cluster: pass --cluster-id, as in the meta.properties of \
+             a broker"
         ),
     }
 }
@@ -86,12 +84,13 @@ pub(crate) fn with_progress(
 }
 
 /// Runs the checks of `fsck` on a new directory.
-pub(crate) fn check(dir: &Path, phase: Phase) -> Result<(), Failure> {
+pub(crate) fn check(dir: &Path, phase: Phase) -> anyhow::Result<()> {
     let findings = verify::<Metadata>(dir, &mut phase("Checking"))?.findings;
-    match findings.iter().find(|it| it.severity > Severity::Note) {
-        Some(finding) => {
-            Err(format!("the result is invalid, do not use it: {}", finding.what).into())
-        }
-        None => Ok(()),
+    if let Some(finding) = findings
+        .iter()
+        .find(|found| found.severity > Severity::Note)
+    {
+        bail!("the result is invalid, do not use it: {}", finding.what);
     }
+    Ok(())
 }

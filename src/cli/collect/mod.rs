@@ -23,8 +23,8 @@ pub(super) use self::session::BrokerSession;
 pub(super) use self::watch::Extent;
 use super::addresses::SourceArgs;
 use super::past::Past;
-use super::progress;
 use super::remote::{self, Remote};
+use super::{progress, report};
 use crate::observer::metadata::observation::{Metadata, Observation};
 
 /// What a command needs besides the present metadata and the answers of the controllers.
@@ -106,7 +106,7 @@ impl<'a> Collector<'a> {
             return Ok(seen);
         }
         if let Some(failure) = &source.broker_failure {
-            super::report::note(&failure.text);
+            report::note(&failure.text);
         }
         Err(source.obstacle.clone().unwrap_or_else(|| {
             let texts = findings_of_quorum(&seen.cluster).into_iter();
@@ -165,10 +165,12 @@ impl<'a> Collector<'a> {
         {
             return self.at_brokers(facts, Some(FailureKind::Denied.with(found.text)), reports);
         }
+
         progress::restart();
         let history = self.wanted.history;
         let origin = self.remote.open_source(self.path, history);
-        match origin.and_then(|origin| remote::load(&origin, history)) {
+        let past = origin.and_then(|origin| Ok(remote::load(&origin, history)?));
+        match past.map_err(report::as_failure) {
             Ok(past) => {
                 let facts = reports.after(facts, || self.remote.controller_facts())?;
                 self.of_log(facts, past)

@@ -67,11 +67,12 @@ pub(super) struct DumpArgs {
 const FOUND: u8 = 2;
 
 /// Runs the command.
-pub(super) fn run(args: &DumpArgs) -> Result<ExitCode, Failure> {
+pub(super) fn run(args: &DumpArgs) -> anyhow::Result<ExitCode> {
     let cluster = Remote::new(&args.fetch).fetch(true)?;
     let mut args = args.clone();
     args.paths
-        .extend(cluster.iter().map(|it| it.path().to_path_buf()));
+        .extend(cluster.iter().map(|copy| copy.path().to_path_buf()));
+
     let mut complaints = Vec::new();
     let mut code = 0;
     let printed = report::print(|out| {
@@ -79,7 +80,7 @@ pub(super) fn run(args: &DumpArgs) -> Result<ExitCode, Failure> {
         Ok(())
     });
     for complaint in &complaints {
-        report::refuse(complaint);
+        report::error(complaint);
     }
     Ok(match code {
         0 => printed,
@@ -153,15 +154,7 @@ pub(super) fn dump(
 
 /// The files of a backup stay readable after its temporary directory is deleted.
 fn open(path: &Path) -> Result<Source, Failure> {
-    Origin::Files(path.into()).read(|dir| {
-        let mut source = Source::open(dir)?;
-        for file in source.checkpoints.iter_mut().chain(&mut source.segments) {
-            if let Some(inner) = file.path.strip_prefix(dir).ok().filter(|_| dir != path) {
-                file.path = path.join(inner);
-            }
-        }
-        Ok(source)
-    })
+    Origin::Files(path.into()).read(|files| Ok(Source::open(files)?))
 }
 
 /// The state of one run over all files.

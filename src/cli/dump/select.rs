@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::str::FromStr;
 
+use anyhow::{anyhow, bail};
 use kraftd_core::image::configs;
 use kraftd_core::records::{Record, control};
 use kraftd_core::types::{Offset, Uuid, ids};
@@ -18,15 +19,15 @@ pub(in super::super) struct Offsets {
 }
 
 impl FromStr for Offsets {
-    type Err = String;
+    type Err = anyhow::Error;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> anyhow::Result<Self> {
         let number = |text: &str, absent: i64| match text {
             "" => Ok(absent),
             _ => text
                 .replace(',', "")
                 .parse()
-                .map_err(|_| format!("{text:?} is not an offset")),
+                .map_err(|_| anyhow!("{text:?} is not an offset")),
         };
         let (first, last) = text.split_once("..").unwrap_or((text, text));
         let offsets = Self {
@@ -34,7 +35,7 @@ impl FromStr for Offsets {
             last: number(last, i64::MAX)?,
         };
         if offsets.first < 0 || offsets.last < offsets.first {
-            return Err("A..B needs 0 <= A <= B".to_owned());
+            bail!("A..B needs 0 <= A <= B");
         }
         Ok(offsets)
     }
@@ -54,10 +55,10 @@ impl Type {
 }
 
 impl FromStr for Type {
-    type Err = String;
+    type Err = anyhow::Error;
 
     /// Ignores case, underscores and the word "record" at the end.
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> anyhow::Result<Self> {
         let plain = |name: &str| {
             let name = name.to_ascii_uppercase().replace(['_', '-'], "");
             name.strip_suffix("RECORD")
@@ -72,21 +73,21 @@ impl FromStr for Type {
                 .chain(control::ControlRecord::NAMES.iter().copied())
                 .chain([Self::ACL.0])
         };
-        let found = names().find(|name| plain(name) == wanted);
-        found.map(Self).ok_or_else(|| {
-            let is_near = |name: &&str| {
-                let name = plain(name);
-                distance(&name, &wanted, 2).is_some()
-                    || (wanted.len() > 2 && (name.contains(&wanted) || wanted.contains(&name)))
-            };
-            match names().filter(is_near).collect::<Vec<_>>() {
-                near if near.is_empty() => {
-                    let all: Vec<_> = names().collect();
-                    format!("no such record type; there are {}", all.join(", "))
-                }
-                near => format!("no such record type; similar: {}", near.join(", ")),
-            }
-        })
+        if let Some(name) = names().find(|name| plain(name) == wanted) {
+            return Ok(Self(name));
+        }
+
+        let is_near = |name: &&str| {
+            let name = plain(name);
+            distance(&name, &wanted, 2).is_some()
+                || (wanted.len() > 2 && (name.contains(&wanted) || wanted.contains(&name)))
+        };
+        let near = Vec::from_iter(names().filter(is_near));
+        if near.is_empty() {
+            let all = Vec::from_iter(names());
+            bail!("no such record type; there are {}", all.join(", "));
+        }
+        bail!("no such record type; similar: {}", near.join(", "))
     }
 }
 

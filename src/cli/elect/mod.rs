@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use anyhow::{Context as _, bail};
 use clap::Args;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::Image;
@@ -96,29 +97,35 @@ pub(super) struct ElectArgs {
     json: bool,
 }
 
-pub(super) fn run(args: &ElectArgs) -> Result<ExitCode, Failure> {
+pub(super) fn run(args: &ElectArgs) -> anyhow::Result<ExitCode> {
     let file = args.file.display().to_string();
-    let path = std::path::absolute(&args.file).map_err(|error| format!("{file}: {error}"))?;
+    let path = std::path::absolute(&args.file).with_context(|| file.clone())?;
     let _lock = args.execute.then(|| saved::lock(&path)).transpose()?;
+
     let remote = Remote::new(&args.fetch);
     let mut past = load(&remote, true)?;
     let facts = remote.controller_facts()?;
     let cluster_id = past
         .cluster
         .clone()
-        .ok_or("the id of the cluster is unknown")?;
+        .context("the id of the cluster is unknown")?;
     let mut cluster = Cluster {
         remote: &remote,
         leader: facts.controllers().leader_address().cloned(),
         saved: Saved::new(path, cluster_id.clone()),
     };
-    let (earlier, mut restored) = (cluster.saved.read()?, Restored::default());
-    let unfinished = |it: Failure| match args.file.exists() {
-        true => it.kind.with(format!(
-            "{it}\nThe same command finishes the job, with {file}."
-        )),
-        false => it,
+
+    // The file exists as long as a replica list has a temporary order.
+    let unfinished = |failure: Failure| {
+        if !args.file.exists() {
+            return failure;
+        }
+        failure.kind.with(format!(
+            "{failure}\nThe same command finishes the job, with {file}."
+        ))
     };
+    let earlier = cluster.saved.read()?;
+    let mut restored = Restored::default();
     if args.execute && !earlier.is_empty() {
         let now = cluster.read()?;
         elect::restore(&mut cluster, &now, earlier, &mut restored).map_err(unfinished)?;
@@ -126,10 +133,12 @@ pub(super) fn run(args: &ElectArgs) -> Result<ExitCode, Failure> {
     } else {
         restored.pending = earlier;
     }
+
     let mut cases = compare(args, &remote, &past, &cluster_id, &facts)?;
     if args.execute {
         elect::execute(&mut cluster, &past.image, &mut cases, &mut restored).map_err(unfinished)?;
     }
+
     let found = Report {
         cases,
         restored,
@@ -138,29 +147,28 @@ pub(super) fn run(args: &ElectArgs) -> Result<ExitCode, Failure> {
         partition: args.partition,
         file,
     };
-    let text = match args.json {
-        true => found.json().line(),
-        false => {
-            let mut out = Text::for_stdout();
-            for line in found.lines(args.all) {
-                let sentence = line.trim_start();
-                out.prose(line.len() - sentence.len(), sentence);
-            }
-            out.out.into()
+    let text = if args.json {
+        found.json().line()
+    } else {
+        let mut out = Text::for_stdout();
+        for line in found.lines(args.all) {
+            let sentence = line.trim_start();
+            out.prose(line.len() - sentence.len(), sentence);
         }
+        out.out.into()
     };
     let code = if found.is_done() { 0 } else { 2 };
     Ok(report::print_found(ExitCode::from(code), &text))
 }
 
 /// From the active controller, because the metadata of a broker can be outdated.
-fn load(remote: &Remote, wants_history: bool) -> Result<Past, Failure> {
+fn load(remote: &Remote, wants_history: bool) -> anyhow::Result<Past> {
     progress::restart();
     let past = remote::load(&remote.open(None, wants_history)?, wants_history)?;
-    match past.lacks_records {
-        true => Err("records of the metadata are missing or unknown to this release".into()),
-        false => past.known(),
+    if past.lacks_records {
+        bail!("records of the metadata are missing or unknown to this release");
     }
+    Ok(past.known()?)
 }
 
 fn compare(
@@ -244,15 +252,17 @@ impl Cluster<'_> {
             return Err(FailureKind::Unreachable.with("no active controller; see `kraftd quorum`"));
         };
         let client = self.remote.client_with(ClientOptions::default())?;
-        let work = async |it: &Client| send(&mut Connection::open(&it.settings, to).await?).await;
+        let work =
+            async |client: &Client| send(&mut Connection::open(&client.settings, to).await?).await;
+
         let why = match with_client(client, Some(WRITE_TIMEOUT), work)? {
             Ok(Ok(errors)) => {
-                return Ok(errors.into_iter().map(|it| Some(it?.to_string())).collect());
+                let refusals = errors.into_iter().map(|error| Some(error?.to_string()));
+                return Ok(refusals.collect());
             }
             Ok(Err(ErrorCode::ClusterAuthorizationFailed)) => {
-                return Err(
-                    "the controller has refused: the user needs ALTER on the cluster".into(),
-                );
+                let text = "the controller has refused: the user needs ALTER on the cluster";
+                return Err(FailureKind::Invalid.with(text));
             }
             Ok(Err(code)) => code.to_string(),
             Err(error) => error.text,
@@ -265,11 +275,11 @@ impl Cluster<'_> {
 
 impl Admin for Cluster<'_> {
     fn read(&mut self) -> Result<Image, Failure> {
-        Ok(load(self.remote, false)?.image)
+        Ok(load(self.remote, false).map_err(report::as_failure)?.image)
     }
 
     fn save(&mut self, lists: &[Reorder]) -> Result<(), Failure> {
-        self.saved.write(lists)
+        self.saved.write(lists).map_err(report::as_failure)
     }
 
     fn reassign(&mut self, targets: &[(&PartitionName, Vec<i32>)]) -> Result<Refusals, Failure> {

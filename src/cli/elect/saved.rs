@@ -3,7 +3,7 @@
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 
-use kraftd_common::Failure;
+use anyhow::{Context as _, anyhow, bail};
 use kraftd_core::types::ids::{base64url, parse_base64url};
 use kraftd_core::types::quote;
 use kraftd_diagnosis::PartitionName;
@@ -23,13 +23,13 @@ pub(crate) struct Saved {
 
 /// Keeps a second run from restoring the lists of this one. The file itself comes and goes, so its
 /// directory has the lock, if the file system supports that.
-pub(crate) fn lock(path: &Path) -> Result<File, Failure> {
+pub(crate) fn lock(path: &Path) -> anyhow::Result<File> {
     let dir = path.parent().unwrap_or(path);
     let name = dir.display();
-    let file = File::open(dir).map_err(|error| format!("cannot open {name}: {error}"))?;
+    let file = File::open(dir).with_context(|| format!("cannot open {name}"))?;
     match file.try_lock() {
         Err(TryLockError::WouldBlock) => {
-            Err(format!("another `kraftd elect --execute` uses {name}; wait for its end").into())
+            bail!("another `kraftd elect --execute` uses {name}; wait for its end")
         }
         _ => Ok(file),
     }
@@ -41,14 +41,14 @@ impl Saved {
     }
 
     /// No lists without a file.
-    pub(crate) fn read(&self) -> Result<Vec<Reorder>, Failure> {
+    pub(crate) fn read(&self) -> anyhow::Result<Vec<Reorder>> {
         let Some(bytes) = atomic::read_small(&self.path, BYTES_MAX)? else {
             return Ok(Vec::new());
         };
         let all: Value = serde_json::from_slice(&bytes).unwrap_or_default();
         let lists = all["partitions"]
             .as_array()
-            .and_then(|it| it.iter().map(parse).collect());
+            .and_then(|entries| entries.iter().map(parse).collect());
         let why = match (all["clusterId"].as_str(), lists) {
             _ if all["format"] != FORMAT => "is damaged, or no file of `kraftd elect`".to_owned(),
             _ if all["version"] != VERSION => "needs a newer release of kraftd".to_owned(),
@@ -56,15 +56,14 @@ impl Saved {
             (Some(id), Some(_)) => format!("belongs to the cluster {}", quote(id)),
             _ => "is damaged".to_owned(),
         };
-        Err(format!(
+        bail!(
             "{} {why}; name another one with --file",
             self.path.display()
         )
-        .into())
     }
 
     /// No file without lists.
-    pub(crate) fn write(&self, lists: &[Reorder]) -> Result<(), Failure> {
+    pub(crate) fn write(&self, lists: &[Reorder]) -> anyhow::Result<()> {
         if lists.is_empty() {
             if atomic::is_file(&self.path)? {
                 atomic::remove(&self.path)?;
@@ -72,14 +71,14 @@ impl Saved {
             }
             return Ok(());
         }
-        let lists = lists.iter().map(|it| {
+        let lists = lists.iter().map(|list| {
             json!({
-                "topic": *it.partition.topic,
-                "topicId": base64url(it.topic_id),
-                "partition": it.partition.index,
-                "original": it.original,
-                "temporary": it.temporary,
-                "removing": it.removing,
+                "topic": *list.partition.topic,
+                "topicId": base64url(list.topic_id),
+                "partition": list.partition.index,
+                "original": list.original,
+                "temporary": list.temporary,
+                "removing": list.removing,
             })
         });
         let all = json!({
@@ -89,7 +88,7 @@ impl Saved {
             "partitions": Value::from_iter(lists),
         });
         let written = atomic::replace(&self.path, format!("{all}\n").as_bytes());
-        written.map_err(|error| format!("{error}; name another file with --file").into())
+        written.map_err(|error| anyhow!("{error}; name another file with --file"))
     }
 }
 
@@ -143,7 +142,7 @@ mod tests {
             assert!(
                 read(&text.replace(old, new))
                     .unwrap_err()
-                    .text
+                    .to_string()
                     .contains(why)
             );
         }

@@ -165,7 +165,7 @@ fn list(profiles: &Profiles) -> anyhow::Result<ExitCode> {
             "{folder} has no profile; see `kraftd profile save --help`"
         ));
     }
-    Ok(report::print_found(code, text.as_bytes()))
+    Ok(report::print_text(code, &text))
 }
 
 fn show(profiles: &Profiles, name: Option<String>) -> anyhow::Result<ExitCode> {
@@ -186,7 +186,7 @@ fn show(profiles: &Profiles, name: Option<String>) -> anyhow::Result<ExitCode> {
             text += &(one_line(&format!("{}={value}", line.key)) + "\n");
         }
     }
-    Ok(report::print_found(ExitCode::SUCCESS, text.as_bytes()))
+    Ok(report::print_unwrapped(ExitCode::SUCCESS, &text))
 }
 
 /// Deletes nothing if the folder has other files, such as a key store.

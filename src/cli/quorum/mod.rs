@@ -6,8 +6,8 @@ use std::io::{self, IsTerminal as _};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use clap::Args;
-use kraftd_common::Failure;
 use kraftd_common::FailureKind;
 use kraftd_common::reason::Reason;
 use kraftd_diagnosis::Check;
@@ -48,14 +48,15 @@ pub(super) struct QuorumArgs {
     json: bool,
 }
 
-fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
+fn parse_timeout(text: &str) -> anyhow::Result<Duration> {
     let signed = text.parse::<jiff::SignedDuration>().ok();
-    let timeout = signed.and_then(|it| Duration::try_from(it).ok());
-    let timeout = timeout.filter(|it| !it.is_zero() && *it <= TIMEOUT_MAX);
-    timeout.ok_or("write a time above 0 and up to 1h with its unit, as in 3s or 500ms")
+    let timeout = signed.and_then(|signed| Duration::try_from(signed).ok());
+    timeout
+        .filter(|timeout| !timeout.is_zero() && *timeout <= TIMEOUT_MAX)
+        .context("write a time above 0 and up to 1h with its unit, as in 3s or 500ms")
 }
 
-pub(super) fn run(args: &QuorumArgs) -> Result<ExitCode, Failure> {
+pub(super) fn run(args: &QuorumArgs) -> anyhow::Result<ExitCode> {
     let network = Network::new()?;
     let remote = Remote::new(&FetchArgs {
         remote: args.remote.clone(),

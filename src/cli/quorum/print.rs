@@ -166,12 +166,8 @@ pub(super) fn text(
             _ => format!("Cluster {cluster} at {time}: leader {leader}, {state}"),
         },
     );
-    let controllers = table(&CONTROLLER_COLUMNS, &report["controllers"]);
-    let observers = table(&OBSERVER_COLUMNS, &report["observers"]);
-    controllers
-        .into_iter()
-        .chain(observers)
-        .for_each(|row| out.row(&row));
+    table(&mut out, &CONTROLLER_COLUMNS, &report["controllers"]);
+    table(&mut out, &OBSERVER_COLUMNS, &report["observers"]);
     out.row("");
     for finding in findings {
         out.titled(
@@ -225,19 +221,15 @@ fn cell(row: &Value, key: &str) -> String {
     }
 }
 
-/// An empty line and aligned columns; nothing without rows.
-fn table<const N: usize>(columns: &[(&str, &str); N], rows: &Value) -> Vec<String> {
-    let Some(rows) = rows.as_array().filter(|it| !it.is_empty()) else {
-        return Vec::new();
+/// Writes nothing without rows.
+fn table<const N: usize>(out: &mut Text, columns: &[(&str, &str); N], rows: &Value) {
+    let Some(rows) = rows.as_array().filter(|rows| !rows.is_empty()) else {
+        return;
     };
     let mut cells = vec![columns.map(|(heading, _)| heading.to_owned())];
-    cells.extend(rows.iter().map(|it| columns.map(|(_, key)| cell(it, key))));
-    let width = |at: usize| cells.iter().map(|row| row[at].len()).max().unwrap_or(0);
-    let widths: [usize; N] = std::array::from_fn(width);
-    let lines = cells.iter().map(|row| {
-        let padded = row.iter().zip(widths);
-        let padded = padded.map(|(cell, width)| format!("{cell:width$}  "));
-        padded.collect::<String>().trim_end().to_owned()
-    });
-    std::iter::once(String::new()).chain(lines).collect()
+    cells.extend(
+        rows.iter()
+            .map(|row| columns.map(|(_, key)| cell(row, key))),
+    );
+    out.table(&cells);
 }

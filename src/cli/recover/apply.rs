@@ -6,10 +6,10 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use anyhow::{Context as _, bail};
 use clap::Args;
-use kraftd_common::Failure;
-use kraftd_core::types::NodeId;
 use kraftd_core::types::format::list;
+use kraftd_core::types::{NodeId, OneLine};
 use kraftd_shell::config::moved::{AUTHORIZER, NodeFile, ROLES, SERVERS, VOTERS};
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::backup::files::Owner;
@@ -53,7 +53,7 @@ struct Node<'a> {
     past: Option<Past>,
 }
 
-pub(in crate::cli) fn run(args: &ApplyArgs) -> Result<ExitCode, Failure> {
+pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
     let folder = Folder::read(&args.folder)?;
     let present = args.config.exists().then(|| NodeFile::read(&args.config));
     let present = present.transpose()?.map(NodeFile::resolved);
@@ -61,6 +61,7 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> Result<ExitCode, Failure> {
     node.check_file(&folder)?;
     node.check_identity(&folder)?;
     let owner = node.owner()?;
+
     let is_in_use = node.dir.exists() && lock::is_held(&node.dir)?;
     let has_log = node.has_log_of(&folder);
     // The operator may have edited the file since the first time.
@@ -71,17 +72,19 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> Result<ExitCode, Failure> {
     };
     let new = folder.file.as_ref();
     let new = new.filter(|new| !present.as_ref().is_some_and(|old| is_kept(new, old)));
+
     let id = node.id;
     if is_in_use && has_log && new.is_none() {
         let line = format!("Node {id} runs with this folder already. Nothing was changed.");
-        return Ok(report::print(|out| writeln!(out, "{line}")));
+        return Ok(report::print_lines(|out| writeln!(out, "{line}")));
     }
     if is_in_use {
-        return Err(format!("{} is in use: stop node {id} first", node.dir.display()).into());
+        bail!("{} is in use: stop node {id} first", node.dir.display());
     }
     if !has_log && !args.accept_loss {
         node.check_loss(&folder)?;
     }
+
     let file = new.map(|new| NewFile {
         bytes: new.bytes(),
         has_new_secret: present.as_ref().is_some_and(|old| new.adds_secret_to(old)),
@@ -102,7 +105,11 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> Result<ExitCode, Failure> {
     lines.push(format!(
         "Start node {id} once all nodes have their folders."
     ));
-    Ok(report::print(|out| writeln!(out, "{}", lines.join("\n"))))
+    Ok(report::print_lines(|out| {
+        lines
+            .iter()
+            .try_for_each(|line| writeln!(out, "{}", OneLine(line)))
+    }))
 }
 
 impl<'a> Node<'a> {
@@ -110,10 +117,10 @@ impl<'a> Node<'a> {
         folder: &'a Folder<'_>,
         present: Option<&'a NodeFile>,
         path: &Path,
-    ) -> Result<Self, Failure> {
+    ) -> anyhow::Result<Self> {
         let name = path.display();
         let file =
-            folder.file.as_ref().or(present).ok_or_else(|| {
+            folder.file.as_ref().or(present).with_context(|| {
                 format!("{name} does not exist: name the node's server.properties")
             })?;
         let id = file.id()?;
@@ -122,42 +129,39 @@ impl<'a> Node<'a> {
             .transpose()?
             .filter(|other| *other != id)
         {
-            return Err(format!(
+            bail!(
                 "{name} is the file of node {other}, but the folder is for node {id}: name another \
                  folder or path. If no node uses that file, move it away"
-            )
-            .into());
+            );
         }
+
         let dir = file.directories().into_iter().next().unwrap_or_default();
         if !dir.is_absolute() && !dir.exists() || dir.to_string_lossy().contains("${") {
-            return Err(format!(
+            bail!(
                 "the directory {} of node {id} is unknown here: run this command in the node's \
                  working directory, and with its variables",
                 dir.display()
-            )
-            .into());
+            );
         }
         let is_own = |old: &NodeFile| old.is_broker() && old.directories() == file.directories();
         if file.is_broker() && !present.is_some_and(is_own) {
-            return Err(format!(
+            bail!(
                 "{name} is not the present file of broker {id}, with the directory {}: name the \
                  file with which that broker starts",
                 dir.display()
-            )
-            .into());
+            );
         }
         let mut above = dir.ancestors().skip(1);
         if let Some(other) = above.find(|path| path.join(META_PROPERTIES_FILE).exists()) {
             let (own, other) = (dir.display(), other.display());
-            return Err(
-                format!("{own} lies inside the log directory {other}: choose another one").into(),
-            );
+            bail!("{own} lies inside the log directory {other}: choose another one");
         }
+
         let identity = MetaProperties::read(&dir.join(META_PROPERTIES_FILE))?;
         let load = || Origin::Files(dir.clone()).load(None, &mut phase("Reading"));
         let past = dir.join(PARTITION_DIR).exists().then(load).transpose();
         let past = past.unwrap_or_else(|why| {
-            report::note(&format!("the present log cannot be compared: {}", why.text));
+            report::note(&format!("the present log cannot be compared: {why}"));
             None
         });
         Ok(Self {
@@ -170,85 +174,86 @@ impl<'a> Node<'a> {
     }
 
     /// The file must give the node the role that it has in the new quorum.
-    fn check_file(&self, folder: &Folder<'_>) -> Result<(), String> {
-        let (id, name) = (self.id, self.file.path.display());
+    fn check_file(&self, folder: &Folder<'_>) -> anyhow::Result<()> {
+        let id = self.id;
+        let name = self.file.path.display();
         let voters = Vec::from_iter(folder.quorum.voters.iter().map(|voter| voter.key.id));
         let is_voter = folder.voter(id).is_some();
         if is_voter != self.file.is_controller() {
             let wanted = if is_voter { "add" } else { "remove" };
-            return Err(format!(
+            bail!(
                 "the new voters are {}, and {name} is the file of node {id}: name another file, \
                  or {wanted} the controller role in {ROLES}",
                 list(voters)
-            ));
+            );
         }
         if is_voter && folder.identity.node_id != Some(id) {
             let other = folder.path.display();
-            return Err(format!(
-                "{other} is not the folder of voter {id}: name its own"
-            ));
+            bail!("{other} is not the folder of voter {id}: name its own");
         }
+
         let listed = Vec::from_iter(self.file.static_voters().into_keys());
         let has_reference = self
             .file
             .get(VOTERS)
             .is_some_and(|text| text.contains("${"));
         if folder.quorum.is_static() && listed != voters && !has_reference {
-            return Err(format!(
+            bail!(
                 "list the new voters {} in {VOTERS} of {name} first",
                 list(voters)
-            ));
+            );
         }
-        match is_voter {
-            true => check_authorizer(&folder.past.image, self.file.get(AUTHORIZER).is_some()),
-            false => Ok(()),
+
+        if is_voter {
+            check_authorizer(&folder.past.image, self.file.get(AUTHORIZER).is_some())?;
         }
+        Ok(())
     }
 
-    fn check_identity(&self, folder: &Folder<'_>) -> Result<(), String> {
-        let (id, dir) = (self.id, self.dir.display());
+    fn check_identity(&self, folder: &Folder<'_>) -> anyhow::Result<()> {
+        let id = self.id;
+        let dir = self.dir.display();
         let Some(own) = &self.identity else {
-            return match self.file.is_controller()
-                && (folder.file.is_none() || !self.file.is_broker())
-            {
-                true => Ok(()),
-                false => Err(format!(
-                    "{dir} has no {META_PROPERTIES_FILE}: run this command on the machine of \
-                     broker {id}, with its disks"
-                )),
-            };
+            if self.file.is_controller() && (folder.file.is_none() || !self.file.is_broker()) {
+                return Ok(());
+            }
+            bail!(
+                "{dir} has no {META_PROPERTIES_FILE}: run this command on the machine of broker \
+                 {id}, with its disks"
+            );
         };
         if own.node_id != Some(id) || own.cluster_id != folder.identity.cluster_id {
-            return Err(format!(
+            bail!(
                 "{dir} belongs to another node or cluster than node {id} of the folder: compare \
                  both {META_PROPERTIES_FILE}, and give this node a directory of its own"
-            ));
+            );
         }
+
         let is_named = folder.quorum.is_static()
             || folder
                 .voter(id)
                 .is_none_or(|key| own.directory_id == Some(key.directory));
-        match is_named || !self.file.is_broker() {
-            true => Ok(()),
-            false => Err(format!(
+        if self.file.is_broker() && !is_named {
+            bail!(
                 "broker {id} must keep the id of {dir}, but the new quorum knows it by another \
                  one. Run `kraftd move` again, also with the directories of the brokers. After \
                  `kraftd recover`, make a node that is no broker the voter"
-            )),
+            );
         }
+        Ok(())
     }
 
     /// The owner of the new files. Those of another user would be unreadable for the node.
-    fn owner(&self) -> Result<Option<Owner>, String> {
+    fn owner(&self) -> anyhow::Result<Option<Owner>> {
         let log = self.dir.join(PARTITION_DIR);
         let owner = Owner::of(&log);
         let own = geteuid();
         match owner.filter(|owner| log.exists() && owner.user != own.as_raw()) {
-            Some(other) if !own.is_root() => Err(format!(
+            Some(other) if !own.is_root() => bail!(
                 "{} belongs to the user {}: run this command as that user, or as root",
                 self.dir.display(),
                 other.user
-            )),
+            ),
             _ => Ok(owner),
         }
     }
@@ -264,39 +269,36 @@ impl<'a> Node<'a> {
             && !self.past.as_ref().is_some_and(is_fork)
     }
 
-    fn check_loss(&self, folder: &Folder<'_>) -> Result<(), Failure> {
+    fn check_loss(&self, folder: &Folder<'_>) -> anyhow::Result<()> {
         let id = self.id;
         if let Some(lost) = self
             .past
             .as_ref()
             .and_then(|past| folder.lacks(&self.dir, past))
         {
-            return Err(format!(
+            bail!(
                 "node {id} has {lost}, which the folder lacks. If this node works in the new \
                  quorum already, do nothing. Otherwise stop all nodes, and run `kraftd move` or \
                  `kraftd recover` again with a new copy of {}. --accept-loss gives up what the \
                  folder lacks",
                 self.dir.display()
-            )
-            .into());
+            );
         }
         if folder.run.is_behind {
-            return Err(
-                "`kraftd recover` has found a newer copy than the source of this folder: \
-                        run it again with that copy as the source. --accept-loss gives up the \
-                        changes that it has listed"
-                    .into(),
+            bail!(
+                "`kraftd recover` has found a newer copy than the source of this folder: run it \
+                 again with that copy as the source. --accept-loss gives up the changes that it \
+                 has listed"
             );
         }
         if self.file.is_controller()
             && let Some((broker, address)) = folder.running_broker(id, self.file)?
         {
-            return Err(format!(
+            bail!(
                 "broker {broker} still listens at {address}, and would delete the topics that the \
                  new quorum lacks: stop all brokers first. If that port belongs to a proxy or to \
                  another cluster, add --accept-loss"
-            )
-            .into());
+            );
         }
         Ok(())
     }
@@ -308,12 +310,14 @@ impl<'a> Node<'a> {
         config: &Path,
         file: Option<NewFile>,
         owner: Option<Owner>,
-    ) -> Result<Vec<String>, Failure> {
+    ) -> anyhow::Result<Vec<String>> {
         let place = config
             .canonicalize()
             .or_else(|_| std::path::absolute(config));
-        let place = place.map_err(|error| format!("{}: {error}", config.display()))?;
-        let (log, has_log) = (folder.path.join(PARTITION_DIR), self.has_log_of(folder));
+        let place = place.with_context(|| config.display().to_string())?;
+
+        let log = folder.path.join(PARTITION_DIR);
+        let has_log = self.has_log_of(folder);
         let has_run = has_log
             && !self
                 .past
@@ -333,10 +337,13 @@ impl<'a> Node<'a> {
             file,
         };
         let kept = replacement.write()?;
-        let (dir, name) = (self.dir.display(), place.display());
-        let mut lines = vec![match has_log {
-            true => format!("{dir} has the new log already."),
-            false => format!("{dir} has the new log."),
+
+        let dir = self.dir.display();
+        let name = place.display();
+        let mut lines = vec![if has_log {
+            format!("{dir} has the new log already.")
+        } else {
+            format!("{dir} has the new log.")
         }];
         let places = list(kept.logs.iter().map(|path| path.display()));
         lines.extend(match kept.logs.len() {

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use kraftd_common::Failure;
 use kraftd_core::image::gap::Gap;
 use kraftd_core::types::{NodeId, OffsetAndEpoch, Timestamp};
 use kraftd_shell::storage::MetaProperties;
@@ -52,7 +51,7 @@ pub(crate) const fn matters(change: &Change) -> bool {
 
 impl Plan {
     /// Writes and verifies the directories of all voters.
-    pub(crate) fn write(&self, phase: Phase) -> Result<(), Failure> {
+    pub(crate) fn write(&self, phase: Phase) -> anyhow::Result<()> {
         let content = Content {
             id: self.id,
             time: self.now,

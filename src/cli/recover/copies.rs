@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use kraftd_common::Failure;
+use anyhow::{Context as _, bail};
 use kraftd_core::types::format::{form, list};
 use kraftd_core::types::{Offset, PortState, ReplicaKey, majority};
 use kraftd_shell::storage::MetaProperties;
@@ -28,8 +28,9 @@ pub(super) struct Copy<'a> {
 }
 
 /// Returns all copies, and the path of the one with the newest log.
-pub(super) fn read(paths: &[PathBuf], may_run: bool) -> Result<(Vec<Copy<'_>>, &Path), Failure> {
-    let (mut copies, mut newest) = (Vec::new(), None);
+pub(super) fn read(paths: &[PathBuf], may_run: bool) -> anyhow::Result<(Vec<Copy<'_>>, &Path)> {
+    let mut copies = Vec::new();
+    let mut newest = None;
     for path in paths {
         let owner = owner(path, may_run)?;
         let past = Origin::Files(path.clone()).load(None, &mut phase("Reading"))?;
@@ -41,24 +42,18 @@ pub(super) fn read(paths: &[PathBuf], may_run: bool) -> Result<(Vec<Copy<'_>>, &
         });
         newest = newest.max(Some((recency(&past), path)));
     }
-    let (_, source) = newest.ok_or("name the directories of the stopped nodes")?;
+    let (_, source) = newest.context("name the directories of the stopped nodes")?;
     Ok((copies, source))
 }
 
-fn owner(source: &Path, may_run: bool) -> Result<ReplicaKey, String> {
-    let (name, root) = (
-        source.display(),
-        Location::of(source).root.filter(|_| source.is_dir()),
-    );
-    if !may_run
-        && root
-            .as_ref()
-            .is_some_and(|root| lock::is_held(root).unwrap_or(false))
-    {
-        return Err(format!(
-            "{name} is in use: stop all nodes first; --dry-run works meanwhile"
-        ));
+fn owner(source: &Path, may_run: bool) -> anyhow::Result<ReplicaKey> {
+    let name = source.display();
+    let root = Location::of(source).root.filter(|_| source.is_dir());
+    let is_held = |root: &PathBuf| lock::is_held(root).unwrap_or(false);
+    if !may_run && root.as_ref().is_some_and(is_held) {
+        bail!("{name} is in use: stop all nodes first; --dry-run works meanwhile");
     }
+
     let identity =
         root.and_then(|root| MetaProperties::read(&root.join(META_PROPERTIES_FILE)).ok()?);
     let key = identity.and_then(|identity| {
@@ -68,7 +63,7 @@ fn owner(source: &Path, may_run: bool) -> Result<ReplicaKey, String> {
             directory,
         })
     });
-    key.ok_or_else(|| format!("{name} is no log directory with a valid {META_PROPERTIES_FILE}"))
+    key.with_context(|| format!("{name} is no log directory with a valid {META_PROPERTIES_FILE}"))
 }
 
 /// A committed record is on a majority of the voters, so the newest log of any majority has it.
@@ -76,47 +71,50 @@ pub(super) fn check_complete(
     plan: &Plan,
     source: &Path,
     copies: &[Copy<'_>],
-) -> Result<(), String> {
+) -> anyhow::Result<()> {
+    let source = source.display();
     if plan.kept.lacks_records {
-        let notes = plan.kept.notes.join("; ");
-        return Err(format!("{} lacks records: {notes}", source.display()));
+        bail!("{source} lacks records: {}", plan.kept.notes.join("; "));
     }
     let voters = &plan.old.voters;
-    for copy in copies.iter().filter(|_| !voters.is_empty()) {
-        let (name, source) = (copy.path.display(), source.display());
+    if voters.is_empty() {
+        bail!("{source} does not name its voters");
+    }
+
+    for copy in copies {
+        let name = copy.path.display();
         if copy.committed > Some(plan.kept.provenance.offset) {
-            return Err(format!(
+            bail!(
                 "{source} lacks committed records of {name}, so the two have different histories: \
                  compare them with `kraftd diff`"
-            ));
+            );
         }
         let is_broker = plan.kept.image.broker(copy.owner.id).is_some();
         if !is_broker && !voters.iter().any(|voter| voter.key.names(copy.owner)) {
-            return Err(format!(
+            bail!(
                 "{name} is no voter in the quorum of {source}, which has the newest epoch: compare \
                  them with `kraftd diff`, and leave the wrong one out"
-            ));
+            );
         }
     }
+
     let missing = voters
         .iter()
         .filter(|voter| !copies.iter().any(|copy| voter.key.names(copy.owner)));
     let missing = Vec::from_iter(missing.map(|voter| voter.key.id));
-    match voters.len() - missing.len() >= majority(voters.len()) {
-        true => Ok(()),
-        false if voters.is_empty() => Err(format!("{} does not name its voters", source.display())),
-        false => Err(format!(
-            "{} may lack committed records of {} {}: also name the directories of all other \
+    if voters.len() - missing.len() < majority(voters.len()) {
+        bail!(
+            "{source} may lack committed records of {} {}: also name the directories of all other \
              voters. If those are lost, use `kraftd recover`",
-            source.display(),
             form(missing.len(), "voter", "voters"),
             list(missing)
-        )),
+        );
     }
+    Ok(())
 }
 
 /// A running voter would commit more, and a running broker would delete what the copy lacks.
-pub(super) fn check_stopped(plan: &Plan) -> Result<(), Failure> {
+pub(super) fn check_stopped(plan: &Plan) -> anyhow::Result<()> {
     let (image, voters) = (&plan.kept.image, &plan.old.voters);
     let controllers = image.controllers().values();
     let controllers = controllers.flat_map(|node| ports::registered(node.id, &node.endpoints));
@@ -126,11 +124,10 @@ pub(super) fn check_stopped(plan: &Plan) -> Result<(), Failure> {
     for (id, address, state) in ports::probe(all.chain(ports::of_voters(voters)))? {
         match state {
             PortState::Accepts => {
-                return Err(format!(
+                bail!(
                     "node {id} still listens at {address}: stop all nodes, and copy their \
                      directories again. If only a proxy listens there, use `kraftd recover`"
-                )
-                .into());
+                );
             }
             PortState::Refuses => unknown.retain(|other| *other != id),
             PortState::Unknown => {}

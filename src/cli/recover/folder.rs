@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use kraftd_common::Failure;
+use anyhow::{Context as _, bail};
 use kraftd_core::types::format::{examples, form};
 use kraftd_core::types::{NodeId, OffsetAndEpoch, PortState, ReplicaKey};
 use kraftd_shell::config::moved::NodeFile;
@@ -36,23 +36,21 @@ pub(super) struct Folder<'a> {
 }
 
 impl<'a> Folder<'a> {
-    pub(super) fn read(path: &'a Path) -> Result<Self, Failure> {
+    pub(super) fn read(path: &'a Path) -> anyhow::Result<Self> {
         let name = path.display();
         let identity = MetaProperties::read(&path.join(META_PROPERTIES_FILE))?;
         let (Some(identity), Some(run)) = (identity, Run::read(&path.join(PARTITION_DIR))?) else {
-            return Err(format!(
+            bail!(
                 "{name} is no complete folder from `kraftd move` or `kraftd recover` of this \
                  release: name the folder of this node, such as NEW_DIR/node-11"
-            )
-            .into());
+            );
         };
-        verified::check(path, phase).map_err(|why| format!("{name}: {}", why.text))?;
+        verified::check(path, phase).with_context(|| name.to_string())?;
+
         let origin = Origin::Files(path.into());
         let past = origin.load(None, &mut phase("Reading"))?;
         if !is_unused(&past, run) {
-            return Err(
-                format!("a node has run on {name}: name the folder as it was written").into(),
-            );
+            bail!("a node has run on {name}: name the folder as it was written");
         }
         let file = path.join(NODE_FILE);
         let file = file.exists().then(|| NodeFile::read(&file)).transpose()?;
@@ -105,8 +103,8 @@ impl<'a> Folder<'a> {
         &self,
         own: NodeId,
         file: &NodeFile,
-    ) -> Result<Option<ports::Port>, Failure> {
-        let first_open = |all: Vec<ports::Port>| -> Result<_, Failure> {
+    ) -> anyhow::Result<Option<ports::Port>> {
+        let first_open = |all: Vec<ports::Port>| -> anyhow::Result<_> {
             let mut states =
                 ports::probe(all.into_iter().filter(|(id, _)| *id != own))?.into_iter();
             let open = states.find(|(.., state)| *state == PortState::Accepts);

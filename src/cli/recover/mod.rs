@@ -12,11 +12,10 @@ mod print;
 pub(super) mod relocate;
 mod voters;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use kraftd_common::Failure;
 
 use self::plan::{Request, check_target, prepare};
 use super::progress::phase;
@@ -57,12 +56,11 @@ pub(super) struct RecoverArgs {
 }
 
 /// Recovers, then prints the report: a closed stdout cannot interrupt the work.
-pub(super) fn run(args: &RecoverArgs) -> Result<ExitCode, Failure> {
-    let recover = |source: &Path| {
+pub(super) fn run(args: &RecoverArgs) -> anyhow::Result<ExitCode> {
+    let plan = Origin::Files(args.source.clone()).read(|source| {
         check_target(&args.to)?;
         let plan = prepare(&Request {
             source,
-            original: &args.source,
             to: &args.to,
             voters: &args.voters,
             from: args.from.as_deref(),
@@ -73,17 +71,18 @@ pub(super) fn run(args: &RecoverArgs) -> Result<ExitCode, Failure> {
         if !args.dry_run {
             plan.write(phase)?;
         }
-        Ok(plan)
-    };
-    let plan = Origin::Files(args.source.clone()).read(recover)?;
-    Ok(report::print(|out| {
-        if args.json {
-            return plan.print_json(args.dry_run, out);
-        }
+        anyhow::Ok(plan)
+    })?;
+
+    if args.json {
+        return Ok(report::print(|out| plan.print_json(args.dry_run, out)));
+    }
+    Ok(report::print_lines(|out| {
         plan.print(out)?;
-        match args.dry_run {
-            true => writeln!(out, "\nDry run: nothing was written."),
-            false => plan.print_next_steps(out),
+        if args.dry_run {
+            writeln!(out, "\nDry run: nothing was written.")
+        } else {
+            plan.print_next_steps(out)
         }
     }))
 }

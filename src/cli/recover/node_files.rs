@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::PathBuf;
 
-use kraftd_common::Failure;
+use anyhow::{Context as _, anyhow, bail};
 use kraftd_core::types::format::list;
 use kraftd_core::types::{NodeId, OneLine};
 use kraftd_shell::config::Finding;
@@ -24,20 +24,18 @@ use super::ports;
 use crate::cli::report;
 use crate::runtime;
 
-pub(super) fn read(paths: &[PathBuf]) -> Result<Files, String> {
+pub(super) fn read(paths: &[PathBuf]) -> anyhow::Result<Files> {
     let mut files = Files::new();
     for path in paths {
         if path.is_dir() {
             let name = path.display();
-            return Err(format!(
-                "{name} is a directory: name the directories before --config"
-            ));
+            bail!("{name} is a directory: name the directories before --config");
         }
         let file = NodeFile::read(path)?;
         let id = file.id()?;
         if let Some(other) = files.insert(id, file).filter(|other| other.path != *path) {
             let (first, second) = (other.path.display(), path.display());
-            return Err(format!("{first} and {second} are both files of node {id}"));
+            bail!("{first} and {second} are both files of node {id}");
         }
     }
     Ok(files)
@@ -85,29 +83,25 @@ impl<'a> NewFiles<'a> {
         old: &'a Files,
         plan: &Plan,
         overrides: &[Override],
-    ) -> Result<Self, String> {
+    ) -> anyhow::Result<Self> {
         let image = &plan.kept.image;
         let is_voter = |id: NodeId| plan.new.voters.iter().any(|voter| voter.key.id == id);
         let mut missing = Vec::from_iter(image.brokers().keys().copied());
         missing.retain(|id| !old.get(id).is_some_and(NodeFile::is_broker));
         if let Some(id) = missing.iter().find(|id| is_voter(**id)) {
-            return Err(format!(
-                "voter {id} is a broker: also name its file with --config"
-            ));
+            bail!("voter {id} is a broker: also name its file with --config");
         }
         let was_voter = |id: &NodeId| plan.old.voters.iter().any(|voter| voter.key.id == *id);
         if !old
             .iter()
             .any(|(id, file)| file.is_controller() && was_voter(id))
         {
-            return Err(
-                "no file is that of an old voter: name the present files with --config".into(),
-            );
+            bail!("no file is that of an old voter: name the present files with --config");
         }
         let new = Self::derive(old, &plan.new, overrides)?;
         for node in new.nodes.iter().filter(|node| node.file.is_controller()) {
             runtime::check_authorizer(image, node.file.get(AUTHORIZER).is_some())
-                .map_err(|why| format!("node {}: {why}. --override sets a key", node.id))?;
+                .map_err(|why| anyhow!("node {}: {why:#}. --override sets a key", node.id))?;
         }
         if !missing.is_empty() {
             report::note(&format!(
@@ -123,21 +117,25 @@ impl<'a> NewFiles<'a> {
         old: &'a Files,
         new: &Quorum,
         overrides: &[Override],
-    ) -> Result<Self, String> {
+    ) -> anyhow::Result<Self> {
         let present = quorum(old).voters;
         let mut voters = BTreeMap::new();
         for id in new.voters.iter().map(|voter| voter.key.id) {
             let mut known = ports::of_voters(&new.voters).chain(ports::of_voters(&present));
-            voters.extend([known.find(|(owner, _)| *owner == id).ok_or_else(|| {
+            let (_, address) = known.find(|(owner, _)| *owner == id).with_context(|| {
                 format!("voter {id} has no known address: write {id}@HOST:PORT in --voters")
-            })?]);
+            })?;
+            voters.insert(id, address);
         }
+
         let target = Target {
             voters,
             is_static: new.is_static(),
             overrides,
         };
-        let (nodes, mut findings) = (moved::derive(old, &target)?, BTreeMap::new());
+        let nodes = moved::derive(old, &target)?;
+
+        let mut findings = BTreeMap::new();
         for node in &nodes {
             let found = match moved::check(node).map_err(|errors| refusal(node, &errors))? {
                 Checked::Controller(config, mut warnings) => {
@@ -161,7 +159,7 @@ impl<'a> NewFiles<'a> {
         BTreeSet::from_iter(self.nodes.iter().map(|node| node.id))
     }
 
-    pub(super) fn write(&self, plan: &Plan) -> Result<(), Failure> {
+    pub(super) fn write(&self, plan: &Plan) -> anyhow::Result<()> {
         for node in &self.nodes {
             let dir = plan.directory(node.id);
             create_private(&dir, None)?;
@@ -171,8 +169,8 @@ impl<'a> NewFiles<'a> {
     }
 
     /// Gives each broker the log of a voter, so that no file starts it as an empty cluster.
-    pub(super) fn copy_logs(&self, plan: &Plan, copies: &[Copy<'_>]) -> Result<(), Failure> {
-        let first = plan.new.voters.first().ok_or("the quorum has no voter")?;
+    pub(super) fn copy_logs(&self, plan: &Plan, copies: &[Copy<'_>]) -> anyhow::Result<()> {
+        let first = plan.new.voters.first().context("the quorum has no voter")?;
         let log = plan.directory(first.key.id).join(PARTITION_DIR);
         for node in self.nodes.iter().filter(|node| !node.file.is_controller()) {
             let dir = plan.directory(node.id);
@@ -271,9 +269,9 @@ impl<'a> NewFiles<'a> {
     }
 }
 
-fn refusal(node: &Derived<'_>, errors: &[Finding]) -> String {
+fn refusal(node: &Derived<'_>, errors: &[Finding]) -> anyhow::Error {
     let lines = String::from_iter(errors.iter().map(|finding| format!("\n  {finding}")));
-    format!(
+    anyhow!(
         "node {} could not start with the file derived from {}. Change the copy of that file, or \
          change only the voter's with --override KEY=VALUE or --unset KEY:{lines}",
         node.id,

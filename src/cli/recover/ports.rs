@@ -1,6 +1,5 @@
 //! Which nodes of a copy of the metadata still listen.
 
-use kraftd_common::Failure;
 use kraftd_core::image::{Endpoint, Image};
 use kraftd_core::raft::VoterNode;
 use kraftd_core::types::{NodeId, PortState};
@@ -32,6 +31,6 @@ pub(super) fn of_voters(voters: &[VoterNode]) -> impl Iterator<Item = Port> {
 
 pub(super) fn probe(
     ports: impl Iterator<Item = Port>,
-) -> Result<Vec<(NodeId, HostPort, PortState)>, Failure> {
-    network::block_on(port_states(ports.collect()))
+) -> anyhow::Result<Vec<(NodeId, HostPort, PortState)>> {
+    Ok(network::block_on(port_states(ports.collect()))?)
 }

@@ -55,7 +55,7 @@ impl Plan {
             writeln!(
                 out,
                 "Directory:  {} for node {}",
-                self.directory(voter.key.id).display(),
+                OneLine(&self.directory(voter.key.id).to_string_lossy()),
                 voter.key.id
             )?;
         }

@@ -4,8 +4,9 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use anyhow::bail;
 use clap::Args;
-use kraftd_common::Failure;
+use kraftd_core::types::OneLine;
 use kraftd_core::types::format::list;
 use kraftd_shell::config::moved::{Files, Override};
 
@@ -49,26 +50,27 @@ pub(in crate::cli) struct MoveArgs {
     dry_run: bool,
 }
 
-pub(in crate::cli) fn run(args: &MoveArgs) -> Result<ExitCode, Failure> {
+pub(in crate::cli) fn run(args: &MoveArgs) -> anyhow::Result<ExitCode> {
     args.to.as_deref().map_or(Ok(()), check_target)?;
     let files = node_files::read(&args.config)?;
     let mut voters = args.voters.clone();
     let listeners = files.values().flat_map(|file| file.controller_listeners());
     voters.listener = voters.listener.or_else(|| { listeners }.next());
     let overrides = [&args.overrides[..], &args.unset].concat();
+
     if args.sources.is_empty() {
         let mut quorum = node_files::quorum(&files);
         quorum.voters = voters.apply(&quorum)?;
         let new = NewFiles::derive(&files, &quorum, &overrides)?;
-        return Ok(report::print(|out| {
+        return Ok(report::print_lines(|out| {
             new.print(out)?;
             writeln!(out, "\nDry run: nothing was written. {}", new.verdict())
         }));
     }
+
     let (copies, source) = copies::read(&args.sources, args.dry_run)?;
     let mut plan = prepare(&Request {
-        source,
-        original: source,
+        source: source.into(),
         to: args.to.as_deref().unwrap_or_else(|| Path::new("NEW_DIR")),
         voters: &voters,
         from: None,
@@ -77,6 +79,7 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> Result<ExitCode, Failure> {
         is_dry_run: args.dry_run,
     })?;
     copies::check_complete(&plan, source, &copies)?;
+
     // They warn of uncommitted records, which the new quorum may commit as any new leader does.
     plan.kept.notes.clear();
     plan.has_folders = !files.is_empty();
@@ -85,6 +88,7 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> Result<ExitCode, Failure> {
         .has_folders
         .then(|| NewFiles::of_plan(&files, &plan, &overrides));
     let new = new.transpose()?;
+
     if !args.dry_run {
         copies::check_stopped(&plan)?;
         // The files come first: a folder with `meta.properties` is complete.
@@ -93,14 +97,15 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> Result<ExitCode, Failure> {
         new.iter()
             .try_for_each(|new| new.copy_logs(&plan, &copies))?;
     }
-    Ok(report::print(|out| {
+    Ok(report::print_lines(|out| {
         print(&plan, source, new.as_ref(), args.dry_run, out)
     }))
 }
 
 /// A voter that is a broker too keeps its directory, and so the id by which partitions name it.
-fn keep_directory_ids(plan: &mut Plan, copies: &[Copy<'_>], files: &Files) -> Result<(), String> {
-    let (image, mut missing) = (&plan.kept.image, Vec::new());
+fn keep_directory_ids(plan: &mut Plan, copies: &[Copy<'_>], files: &Files) -> anyhow::Result<()> {
+    let image = &plan.kept.image;
+    let mut missing = Vec::new();
     for key in plan.new.voters.iter_mut().map(|voter| &mut voter.key) {
         let mut owners = copies.iter().map(|copy| copy.owner);
         match owners.find(|owner| owner.id == key.id && !owner.directory.is_nil()) {
@@ -109,16 +114,20 @@ fn keep_directory_ids(plan: &mut Plan, copies: &[Copy<'_>], files: &Files) -> Re
             None => missing.push(key.id),
         }
     }
-    let sentence = format!(
+    if missing.is_empty() || plan.new.is_static() {
+        return Ok(());
+    }
+
+    let problem = format!(
         "a dynamic quorum needs the directory id of each broker that becomes a voter: also name \
          the directories of these brokers: {}",
         list(&missing)
     );
-    match (missing.is_empty() || plan.new.is_static(), files.is_empty()) {
-        (true, _) => {}
-        (false, true) => report::note(&format!("`kraftd apply` will refuse, because {sentence}")),
-        (false, false) => return Err(sentence),
+    // Without the files, it is unknown whether these nodes stay brokers.
+    if !files.is_empty() {
+        bail!(problem);
     }
+    report::note(&format!("`kraftd apply` will refuse, because {problem}"));
     Ok(())
 }
 
@@ -132,7 +141,7 @@ fn print(
     writeln!(
         out,
         "Source:     {}, the most complete copy",
-        source.display()
+        OneLine(&source.to_string_lossy())
     )?;
     plan.print_facts(out)?;
     if let Some(new) = new {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use anyhow::{Context as _, bail};
 use clap::Args;
 use kraftd_core::raft::VoterNode;
 use kraftd_core::types::NodeId;
@@ -27,16 +28,16 @@ pub(super) struct VoterArgs {
     pub(super) listener: Option<String>,
 }
 
-fn parse_voter(text: &str) -> Result<Entry, &'static str> {
+fn parse_voter(text: &str) -> anyhow::Result<Entry> {
     let (id, address) = text.split_once('@').unzip();
-    entry(id.unwrap_or(text), address).ok_or("write ID or ID@HOST:PORT, as in 1,4@ctl-4:9093")
+    entry(id.unwrap_or(text), address).context("write ID or ID@HOST:PORT, as in 1,4@ctl-4:9093")
 }
 
-fn parse_endpoint(text: &str) -> Result<Entry, &'static str> {
+fn parse_endpoint(text: &str) -> anyhow::Result<Entry> {
     let entry = text
         .split_once('=')
         .and_then(|(id, address)| entry(id, Some(address)));
-    entry.ok_or("write ID=HOST:PORT, as in 1=ctl-1:9093")
+    entry.context("write ID=HOST:PORT, as in 1=ctl-1:9093")
 }
 
 fn entry(id: &str, address: Option<&str>) -> Option<Entry> {
@@ -50,10 +51,11 @@ fn entry(id: &str, address: Option<&str>) -> Option<Entry> {
 
 impl VoterArgs {
     /// The new voters. All get new directory ids, so that old disks do not count as voters.
-    pub(super) fn apply(&self, old: &Quorum) -> Result<Vec<VoterNode>, String> {
-        let (mut voters, mut addresses) = (Vec::new(), BTreeSet::new());
+    pub(super) fn apply(&self, old: &Quorum) -> anyhow::Result<Vec<VoterNode>> {
+        let mut voters = Vec::new();
+        let mut addresses = BTreeSet::new();
         for (id, address) in self.entries(old)? {
-            let known = old.voters.iter().find(|it| it.key.id == id);
+            let known = old.voters.iter().find(|voter| voter.key.id == id);
             let mut voter = known.cloned().unwrap_or_else(|| Quorum::voter(id));
             voter.key.directory = random_id();
             if let Some(HostPort { host, port }) = address {
@@ -63,16 +65,14 @@ impl VoterArgs {
             let is_used = |name: &str| {
                 self.listener
                     .as_ref()
-                    .is_none_or(|it| it.eq_ignore_ascii_case(name))
+                    .is_none_or(|listener| listener.eq_ignore_ascii_case(name))
             };
             match voter.endpoints.iter().find(|(name, ..)| is_used(name)) {
                 None if !old.is_static() => {
-                    return Err(format!(
-                        "voter {id} has no known address: write {id}@HOST:PORT in --voters"
-                    ));
+                    bail!("voter {id} has no known address: write {id}@HOST:PORT in --voters");
                 }
                 Some((_, host, port)) if !addresses.insert((host.clone(), *port)) => {
-                    return Err(format!("two voters have the address {host}:{port}"));
+                    bail!("two voters have the address {host}:{port}");
                 }
                 _ => voters.push(voter),
             }
@@ -80,36 +80,37 @@ impl VoterArgs {
         Ok(voters)
     }
 
-    fn entries(&self, old: &Quorum) -> Result<BTreeMap<NodeId, Option<HostPort>>, String> {
+    fn entries(&self, old: &Quorum) -> anyhow::Result<BTreeMap<NodeId, Option<HostPort>>> {
         let mut entries: BTreeMap<_, _> = self.voters.iter().cloned().collect();
         if entries.len() < self.voters.len() {
-            return Err("--voters has a node id twice".to_owned());
+            bail!("--voters has a node id twice");
         }
         if entries.is_empty() {
-            entries.extend(old.voters.iter().map(|it| (it.key.id, None)));
+            entries.extend(old.voters.iter().map(|voter| (voter.key.id, None)));
         }
         if entries.is_empty() {
-            return Err("the source does not name its voters: pass --voters".to_owned());
+            bail!("the source does not name its voters: pass --voters");
         }
         for (id, address) in &self.set_endpoint {
             match entries.insert(*id, address.clone()) {
-                None => return Err(format!("node {id} is not a voter: add it with --voters")),
-                Some(Some(_)) => return Err(format!("voter {id} has two new addresses")),
+                None => bail!("node {id} is not a voter: add it with --voters"),
+                Some(Some(_)) => bail!("voter {id} has two new addresses"),
                 Some(None) => {}
             }
         }
         Ok(entries)
     }
 
-    fn listener(&self, old: &Quorum) -> Result<String, String> {
-        let endpoints = old.voters.iter().flat_map(|it| &it.endpoints);
+    fn listener(&self, old: &Quorum) -> anyhow::Result<String> {
+        let endpoints = old.voters.iter().flat_map(|voter| &voter.endpoints);
         let mut names: BTreeSet<_> = endpoints.map(|(name, ..)| name.clone()).collect();
         match &self.listener {
             Some(name) => Ok(name.to_uppercase()),
             None if names.len() <= 1 => Ok(names.pop_first().unwrap_or_default()),
-            None => Err("the voters have several listeners: pass the first of \
-                         controller.listener.names with --listener"
-                .to_owned()),
+            None => bail!(
+                "the voters have several listeners: pass the first of controller.listener.names \
+                 with --listener"
+            ),
         }
     }
 }

@@ -3,46 +3,45 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
+use anyhow::{Context as _, bail};
 use kraftd_core::records::{FeatureLevelRecord, Record, VersionedRecord};
 use kraftd_core::types::features::{
     FEATURES, Feature, KRAFT_VERSION, METADATA_VERSION, MetadataVersion,
 };
 
-use super::{DependenciesArgs, MappingArgs, ended};
+use super::{DependenciesArgs, MappingArgs, print};
 
 /// Prints the default level of every feature for a release.
-pub(crate) fn version_mapping(args: &MappingArgs) -> ExitCode {
+pub(crate) fn version_mapping(args: &MappingArgs) -> anyhow::Result<ExitCode> {
     let newest = MetadataVersion::LATEST_PRODUCTION;
-    let mapping = match &args.release_version {
-        None => Ok((newest, newest.name().to_owned())),
-        Some(text) => {
-            MetadataVersion::from_version_string(text, true).map(|level| (level, text.clone()))
-        }
+    let (level, text) = match &args.release_version {
+        None => (newest, newest.name()),
+        Some(text) => (MetadataVersion::from_version_string(text, true)?, &**text),
     };
-    let (level, text) = match mapping {
-        Ok(found) => found,
-        Err(sentence) => return ended("", Err(sentence)),
-    };
+
     let mut lines = format!("{METADATA_VERSION}={} ({text})\n", level.level());
     for feature in &FEATURES {
         lines += &format!("{}={}\n", feature.name, feature.default_level(level));
     }
-    ended(&lines, Ok(()))
+    Ok(print(&lines))
 }
 
 /// Prints the dependencies of each requested level.
-pub(crate) fn feature_dependencies(args: &DependenciesArgs) -> ExitCode {
+pub(crate) fn feature_dependencies(args: &DependenciesArgs) -> anyhow::Result<ExitCode> {
     let mut lines = String::new();
     let result = args.feature.iter().try_for_each(|text| {
         lines += &dependencies(text)?;
         lines.push('\n');
         Ok(())
     });
-    ended(&lines, result)
+
+    // As in Kafka, the features before an invalid one are printed.
+    let code = print(&lines);
+    result.map(|()| code)
 }
 
-fn dependencies(text: &str) -> Result<String, String> {
-    let (name, level) = text.split_once('=').ok_or_else(|| {
+fn dependencies(text: &str) -> anyhow::Result<String> {
+    let (name, level) = text.split_once('=').with_context(|| {
         format!(
             "Invalid feature format: {text}. Expected format: 'feature=version' (e.g. \
              'group.version=1')"
@@ -50,19 +49,20 @@ fn dependencies(text: &str) -> Result<String, String> {
     })?;
     let level: i16 = level
         .parse()
-        .map_err(|_| format!("Invalid version format: {level} for feature {name}"))?;
+        .ok()
+        .with_context(|| format!("Invalid version format: {level} for feature {name}"))?;
     if name == METADATA_VERSION {
         let known = MetadataVersion::from_level(level)
-            .ok_or_else(|| format!("Unknown metadata.version {level}"))?;
+            .with_context(|| format!("Unknown metadata.version {level}"))?;
         return Ok(format!(
             "{name}={level} ({}) has no dependencies.",
             known.name()
         ));
     }
-    let feature = Feature::by_name(name).ok_or_else(|| format!("Unknown feature: {name}"))?;
+    let feature = Feature::by_name(name).with_context(|| format!("Unknown feature: {name}"))?;
     let row = feature
         .at(level)
-        .ok_or_else(|| format!("Feature level {level} is not supported for feature {name}"))?;
+        .with_context(|| format!("Feature level {level} is not supported for feature {name}"))?;
     if row.dependencies.is_empty() {
         return Ok(format!("{name}={level} has no dependencies."));
     }
@@ -97,13 +97,13 @@ impl Levels {
     /// Parses and checks the options.
     ///
     /// # Errors
-    /// The message about the first invalid option.
+    /// An option is invalid.
     pub(super) fn of(
         release: Option<&str>,
         features: &[String],
         unstable: bool,
         quorum: QuorumKind,
-    ) -> Result<Self, String> {
+    ) -> anyhow::Result<Self> {
         let release = release
             .map(|text| MetadataVersion::from_version_string(text, unstable))
             .transpose()?;
@@ -128,7 +128,7 @@ impl Levels {
         mut self,
         requested: &BTreeMap<String, i16>,
         quorum: QuorumKind,
-    ) -> Result<Self, String> {
+    ) -> anyhow::Result<Self> {
         for feature in &FEATURES {
             feature.validate(self.others[feature.name], |name| match name {
                 METADATA_VERSION => Some(self.metadata_version.level()),
@@ -137,8 +137,8 @@ impl Levels {
         }
         let dynamic = quorum.dynamic_flag && !quorum.static_voters;
         match (requested.get(KRAFT_VERSION), dynamic) {
-            (Some(0), true) => return Err(KRAFT_0_REFUSED.to_owned()),
-            (Some(1), false) => return Err(KRAFT_1_REFUSED.to_owned()),
+            (Some(0), true) => bail!(KRAFT_0_REFUSED),
+            (Some(1), false) => bail!(KRAFT_1_REFUSED),
             _ => {}
         }
         self.others.insert(KRAFT_VERSION, i16::from(dynamic));
@@ -182,22 +182,22 @@ fn record((name, level): (&str, i16)) -> VersionedRecord {
     }
 }
 
-fn requested(features: &[String]) -> Result<BTreeMap<String, i16>, String> {
+fn requested(features: &[String]) -> anyhow::Result<BTreeMap<String, i16>> {
     let mut requested = BTreeMap::new();
     for text in features {
-        let (name, level) = text.split_once('=').ok_or_else(|| {
+        let (name, level) = text.split_once('=').with_context(|| {
             format!("Can't parse feature=level string {text}: equals sign not found.")
         })?;
-        let level = level.parse().map_err(|_| {
+        let level = level.parse().ok().with_context(|| {
             format!("Can't parse feature=level string {text}: unable to parse {level} as a short.")
         })?;
         if name != METADATA_VERSION && Feature::by_name(name).is_none() {
             let mut known = FEATURES.map(|feature| feature.name);
             known.sort_unstable();
-            return Err(format!(
+            bail!(
                 "Unsupported feature: {name}. Supported features are: {}",
                 known.join(", ")
-            ));
+            );
         }
         requested.insert(name.to_owned(), level);
     }
@@ -208,15 +208,15 @@ fn metadata_version(
     release: Option<MetadataVersion>,
     requested: &BTreeMap<String, i16>,
     unstable: bool,
-) -> Result<MetadataVersion, String> {
+) -> anyhow::Result<MetadataVersion> {
     let (first, last) = (MetadataVersion::MINIMUM, MetadataVersion::LATEST_TESTING);
     match (release, requested.get(METADATA_VERSION)) {
-        (Some(_), Some(_)) => Err("Use --release-version instead of --feature \
-                                   metadata.version=X to avoid ambiguity."
-            .to_owned()),
+        (Some(_), Some(_)) => bail!(
+            "Use --release-version instead of --feature metadata.version=X to avoid ambiguity."
+        ),
         (Some(level), None) => Ok(level),
         (None, Some(&level)) => {
-            let known = MetadataVersion::from_level(level).ok_or_else(|| {
+            let known = MetadataVersion::from_level(level).with_context(|| {
                 format!(
                     "No MetadataVersion with feature level {level}. Valid feature levels are from \
                      {} to {}.",
@@ -225,10 +225,7 @@ fn metadata_version(
                 )
             })?;
             if !unstable && !known.is_production() {
-                return Err(format!(
-                    "{METADATA_VERSION} {} is not yet stable.",
-                    known.name()
-                ));
+                bail!("{METADATA_VERSION} {} is not yet stable.", known.name());
             }
             Ok(known)
         }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use anyhow::{anyhow, bail};
 use kraftd_core::records::{Record, VersionedRecord};
 use kraftd_core::types::format::list;
 use kraftd_core::types::ids::{base64url, is_reserved};
@@ -20,28 +21,29 @@ use rustix::fs::{Access, access};
 
 use super::features::{Levels, QuorumKind};
 use super::voters::{self, Voter};
-use super::{FormatArgs, ended, info, report, restore, scram};
+use super::{FormatArgs, info, print, report, restore, scram};
 
 /// 4.3-IV0, the highest level of the releases that read their first records only from
 /// `bootstrap.checkpoint`. Like Kafka 4.4, this command writes them to the snapshot 0-0.
 const LAST_WITH_BOOTSTRAP_FILE: MetadataVersion = MetadataVersion(30);
 
 /// Formats the directories that are not formatted yet.
-pub(crate) fn format(args: &FormatArgs) -> ExitCode {
+pub(crate) fn format(args: &FormatArgs) -> anyhow::Result<ExitCode> {
+    let config = args.config.load(&[])?;
     let mut output = String::new();
-    let config = args.config.load(&[]);
-    let result = config.and_then(|config| run(args, &config, &mut output));
-    let warnings = result.clone().unwrap_or_default();
-    let code = ended(&output, result.map(drop));
-    for warning in warnings {
+    let warnings = run(args, &config, &mut output);
+
+    // After an error, the output shows which directories were formatted before it.
+    let code = print(&output);
+    for warning in warnings? {
         report::complain(&format!("Warning: {warning}"));
     }
-    code
+    Ok(code)
 }
 
 /// Formats for a start of kraftd: without the output, which has the keys of SCRAM users, and
 /// without the warnings.
-pub(crate) fn format_silently(args: &FormatArgs, overrides: &[String]) -> Result<(), String> {
+pub(crate) fn format_silently(args: &FormatArgs, overrides: &[String]) -> anyhow::Result<()> {
     run(args, &args.config.load(overrides)?, &mut String::new()).map(drop)
 }
 
@@ -55,23 +57,25 @@ struct Plan {
 }
 
 /// Returns the warnings.
-fn run(args: &FormatArgs, config: &Config, output: &mut String) -> Result<Vec<String>, String> {
+fn run(args: &FormatArgs, config: &Config, output: &mut String) -> anyhow::Result<Vec<String>> {
     let plan = plan(args, config)?;
     let Some(mut todo) = unformatted(args, config, output)? else {
         *output += "All of the log directories are already formatted.\n";
         warn_of_unapplied(args, config);
         return Ok(Vec::new());
     };
+
     presence::check_placement(&config.metadata_log_dir, &config.log_dirs)
-        .map_err(|fault| format!("{fault} No directory was changed."))?;
+        .map_err(|fault| anyhow!("{fault} No directory was changed."))?;
     todo.iter()
         .try_for_each(|dir| check_creatable(dir, config))?;
     if todo.contains(&config.metadata_log_dir)
-        && let Some(line) = restore_identity(args, config).map_err(|fault| fault.sentence)?
+        && let Some(line) = restore_identity(args, config)?
     {
         *output += &line;
         todo.retain(|dir| *dir != config.metadata_log_dir);
     }
+
     let mut warnings = Vec::new();
     if !todo.contains(&config.metadata_log_dir) {
         warn_of_unapplied(args, config);
@@ -135,10 +139,12 @@ fn warn_of_unapplied(args: &FormatArgs, config: &Config) {
 }
 
 /// Checks that this process can write to `dir`, or create it.
-fn check_creatable(dir: &Path, config: &Config) -> Result<(), String> {
+fn check_creatable(dir: &Path, config: &Config) -> anyhow::Result<()> {
     let partition = (dir == config.metadata_log_dir).then(|| dir.join(PARTITION_DIR));
     for path in [dir].into_iter().chain(partition.as_deref()) {
-        let nearest = path.ancestors().find(|it| it.symlink_metadata().is_ok());
+        let nearest = path
+            .ancestors()
+            .find(|above| above.symlink_metadata().is_ok());
         let nearest = nearest.unwrap_or_else(|| Path::new("."));
         let why = match access(nearest, Access::WRITE_OK | Access::EXEC_OK) {
             _ if !nearest.is_dir() => format!("{} is not a directory", nearest.display()),
@@ -146,9 +152,7 @@ fn check_creatable(dir: &Path, config: &Config) -> Result<(), String> {
             Ok(()) => continue,
         };
         let dir = dir.display();
-        return Err(format!(
-            "Unable to format {dir}: {why}. No directory was changed."
-        ));
+        bail!("Unable to format {dir}: {why}. No directory was changed.");
     }
     Ok(())
 }
@@ -171,32 +175,31 @@ fn restore_identity(args: &FormatArgs, config: &Config) -> Result<Option<String>
     )))
 }
 
-fn plan(args: &FormatArgs, config: &Config) -> Result<Plan, String> {
+fn plan(args: &FormatArgs, config: &Config) -> anyhow::Result<Plan> {
     let quorum = &args.quorum;
     let controller = config.roles.contains(&Role::Controller);
     let static_voters = !config.quorum.voters.is_empty();
     let names_voters = quorum.standalone || quorum.initial_controllers.is_some();
     let dynamic_flag = names_voters || quorum.no_initial_controllers;
     if quorum.standalone && !controller {
-        return Err("You can only use --standalone on a controller.".to_owned());
+        bail!("You can only use --standalone on a controller.");
     }
     if controller && static_voters && names_voters {
-        return Err(
+        bail!(
             "You cannot specify controller.quorum.voters and format the node with \
-                    --initial-controllers or --standalone. If you want to use dynamic quorum, \
-                    please remove controller.quorum.voters and specify \
-                    controller.quorum.bootstrap.servers instead."
-                .to_owned(),
+             --initial-controllers or --standalone. If you want to use dynamic quorum, \
+             please remove controller.quorum.voters and specify \
+             controller.quorum.bootstrap.servers instead."
         );
     }
     if controller && !static_voters && !dynamic_flag {
-        return Err(
+        bail!(
             "Because controller.quorum.voters is not set on this controller, you must \
-                    specify one of the following: --standalone, --initial-controllers, or \
-                    --no-initial-controllers."
-                .to_owned(),
+             specify one of the following: --standalone, --initial-controllers, or \
+             --no-initial-controllers."
         );
     }
+
     let levels = Levels::of(
         args.release_version.as_deref(),
         &args.feature,
@@ -211,8 +214,9 @@ fn plan(args: &FormatArgs, config: &Config) -> Result<Plan, String> {
         records.push(scram::record(credential)?);
     }
     if !args.add_scram.is_empty() && !levels.metadata_version.supports_scram() {
-        return Err("SCRAM is only supported in metadata.version 3.5-IV2 or later.".to_owned());
+        bail!("SCRAM is only supported in metadata.version 3.5-IV2 or later.");
     }
+
     let mut plan = Plan {
         levels,
         records,
@@ -237,7 +241,7 @@ fn unformatted(
     args: &FormatArgs,
     config: &Config,
     output: &mut String,
-) -> Result<Option<Vec<PathBuf>>, String> {
+) -> anyhow::Result<Option<Vec<PathBuf>>> {
     let mut todo = Vec::new();
     let mut formatted = 0;
     for dir in info::directories(config) {
@@ -248,11 +252,11 @@ fn unformatted(
             }
             Ok(None) => todo.push(dir),
             Ok(Some(_)) if !args.ignore_formatted => {
-                return Err(format!(
+                bail!(
                     "Log directory {} is already formatted. Use --ignore-formatted to ignore this \
                      directory and format the others.",
                     dir.display()
-                ));
+                );
             }
             Ok(Some(meta)) => {
                 check_identity(&dir, &path, &meta, args, config)?;
@@ -266,7 +270,7 @@ fn unformatted(
     }
     match (todo.is_empty(), formatted) {
         (false, _) => Ok(Some(todo)),
-        (true, 0) => Err("No available log directories to format.".to_owned()),
+        (true, 0) => bail!("No available log directories to format."),
         (true, _) => Ok(None),
     }
 }
@@ -285,33 +289,33 @@ fn check_identity(
     meta: &MetaProperties,
     args: &FormatArgs,
     config: &Config,
-) -> Result<(), String> {
+) -> anyhow::Result<()> {
     if let Some(found) = meta
         .cluster_id
         .as_ref()
         .filter(|id| **id != args.cluster_id)
     {
-        return Err(format!(
+        bail!(
             "Invalid cluster.id in: {}. Expected {}, but read {found}",
             path.display(),
             args.cluster_id
-        ));
+        );
     }
     if let Some(found) = meta.node_id.filter(|id| *id != config.node_id) {
-        return Err(format!(
+        bail!(
             "Stored node id {found} doesn't match previous node id {} in {}. If you moved your \
              data, make sure your configured node id matches. If you intend to create a new node, \
              you should remove all data in your data directories.",
             config.node_id,
             path.display()
-        ));
+        );
     }
     if let Some(found) = meta.directory_id.filter(|id| is_reserved(*id)) {
-        return Err(format!(
+        bail!(
             "Invalid reserved directory ID {} found in {}",
             base64url(found),
             dir.display()
-        ));
+        );
     }
     Ok(())
 }
@@ -336,7 +340,7 @@ fn formatting(dir: &Path, config: &Config, plan: &Plan) -> String {
     )
 }
 
-fn format_one(dir: &Path, args: &FormatArgs, config: &Config, plan: &Plan) -> Result<(), String> {
+fn format_one(dir: &Path, args: &FormatArgs, config: &Config, plan: &Plan) -> anyhow::Result<()> {
     let metadata = *dir == config.metadata_log_dir;
     let id = if metadata {
         plan.metadata_directory
@@ -347,9 +351,10 @@ fn format_one(dir: &Path, args: &FormatArgs, config: &Config, plan: &Plan) -> Re
         .controller_listener_names
         .first()
         .map_or("", String::as_str);
-    let control = match plan.levels.is_dynamic() {
-        true => voters::control(plan.voters.as_ref(), listener),
-        false => Vec::new(),
+    let control = if plan.levels.is_dynamic() {
+        voters::control(plan.voters.as_ref(), listener)
+    } else {
+        Vec::new()
     };
     let snapshot = (metadata && config.roles.contains(&Role::Controller)).then(|| FirstSnapshot {
         time: now(),
@@ -357,7 +362,7 @@ fn format_one(dir: &Path, args: &FormatArgs, config: &Config, plan: &Plan) -> Re
         records: &plan.records,
     });
     let identity = MetaProperties::new(args.cluster_id.clone(), config.node_id, id);
-    format::write(dir, &identity, snapshot).map_err(|fault| fault.sentence)
+    Ok(format::write(dir, &identity, snapshot)?)
 }
 
 #[expect(clippy::disallowed_methods, reason = "the command line is at the edge")]

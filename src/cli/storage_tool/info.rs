@@ -8,25 +8,20 @@ use kraftd_core::types::ids::base64url;
 use kraftd_shell::config::Config;
 use kraftd_shell::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 
-use super::{ConfigArg, ended, report};
+use super::{ConfigArg, report};
 
 /// Prints the directories, their metadata and the problems found.
-pub(crate) fn info(args: &ConfigArg) -> ExitCode {
-    let config = match args.load(&[]) {
-        Ok(config) => config,
-        Err(sentence) => return ended("", Err(sentence)),
-    };
-    let found = Found::of(&config);
+pub(crate) fn info(args: &ConfigArg) -> anyhow::Result<ExitCode> {
+    let found = Found::of(&args.load(&[])?);
+
     let mut text = list("Found log director", ["y:", "ies:"], &found.directories);
     if let Some(meta) = &found.first {
         text += &format!("Found metadata: {}\n\n", describe(meta));
     }
     text += &list("Found problem", [":", "s:"], &found.problems);
-    let code = match found.problems.is_empty() {
-        true => ExitCode::SUCCESS,
-        false => ExitCode::FAILURE,
-    };
-    report::print_found(code, text.as_bytes())
+
+    let code = ExitCode::from(u8::from(!found.problems.is_empty()));
+    Ok(report::print_unwrapped(code, &text))
 }
 
 /// All log directories of the configuration, sorted.

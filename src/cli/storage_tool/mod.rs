@@ -11,6 +11,7 @@ mod voters;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use anyhow::anyhow;
 use clap::Args;
 pub(super) use features::{feature_dependencies, version_mapping};
 pub(super) use format::{format, format_silently};
@@ -87,44 +88,32 @@ pub(super) struct DependenciesArgs {
 
 impl ConfigArg {
     /// Loads the settings of directories and the quorum.
-    fn load(&self, overrides: &[String]) -> Result<Config, String> {
-        config::load_for(Purpose::Storage, &self.file, overrides)
-            .map(|loaded| {
-                // A mistake in a path would otherwise create a directory with an unintended name.
-                for warning in &loaded.warnings {
-                    let is_directory = config::DIRECTORY_KEYS.contains(&warning.key.as_str());
-                    if (is_directory && warning.value.is_some()) || warning.is_about(&self.file) {
-                        report::complain(&format!("Warning: {warning}"));
-                    }
-                }
-                loaded.config
-            })
-            .map_err(|findings| {
-                findings
-                    .iter()
-                    .filter(|it| it.refuses() || it.is_about(&self.file))
-                    .map(ToString::to_string)
-                    .collect::<Vec<_>>()
-                    .join("\n")
-            })
+    fn load(&self, overrides: &[String]) -> anyhow::Result<Config> {
+        let loaded = config::load_for(Purpose::Storage, &self.file, overrides);
+        let loaded = loaded.map_err(|mut findings| {
+            findings.retain(|finding| finding.refuses() || finding.is_about(&self.file));
+            let lines = Vec::from_iter(findings.iter().map(ToString::to_string));
+            anyhow!(lines.join("\n"))
+        })?;
+
+        // A mistake in a path would otherwise create a directory with an unintended name.
+        for warning in &loaded.warnings {
+            let is_directory = config::DIRECTORY_KEYS.contains(&warning.key.as_str());
+            if (is_directory && warning.value.is_some()) || warning.is_about(&self.file) {
+                report::complain(&format!("Warning: {warning}"));
+            }
+        }
+        Ok(loaded.config)
     }
 }
 
 /// Prints a random id.
 pub(super) fn random_uuid() -> ExitCode {
-    ended(&format!("{}\n", base64url(random_id())), Ok(()))
+    print(&format!("{}\n", base64url(random_id())))
 }
 
-/// Ends a command: prints `text` to stdout and an error, unchanged, to stderr. Called after all
-/// work is done, so that a closed stdout cannot interrupt it.
-fn ended(text: &str, result: Result<(), String>) -> ExitCode {
-    let code = match &result {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(_) => ExitCode::FAILURE,
-    };
-    let code = report::print_found(code, text.as_bytes());
-    if let Err(sentence) = result {
-        report::complain(&sentence);
-    }
-    code
+/// Prints the output of a command. Called after all work is done, so that a closed stdout cannot
+/// interrupt it.
+fn print(text: &str) -> ExitCode {
+    report::print_unwrapped(ExitCode::SUCCESS, text)
 }

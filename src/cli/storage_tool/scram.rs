@@ -1,5 +1,6 @@
 //! SCRAM credentials for the bootstrap records (KIP-900).
 
+use anyhow::{Context as _, bail};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kraftd_core::records::{Record, UserScramCredentialRecord, VersionedRecord};
@@ -11,15 +12,16 @@ const ITERATIONS_MAX: i32 = ScramMechanism::ITERATIONS_MAX;
 /// The record of one `--add-scram` argument, `MECHANISM=[name=..,password=..]`.
 ///
 /// # Errors
-/// The message about the first error in the argument.
-pub(super) fn record(text: &str) -> Result<VersionedRecord, String> {
+/// The argument is invalid.
+pub(super) fn record(text: &str) -> anyhow::Result<VersionedRecord> {
     let (mechanism, settings) = text
         .split_once('=')
-        .ok_or_else(|| format!("Failed to find equals sign in SCRAM argument '{text}'"))?;
+        .with_context(|| format!("Failed to find equals sign in SCRAM argument '{text}'"))?;
     let mechanism = ScramMechanism::named(mechanism)
-        .ok_or_else(|| format!("The add-scram mechanism {mechanism} is not supported."))?;
+        .with_context(|| format!("The add-scram mechanism {mechanism} is not supported."))?;
     let settings = Settings::parse(settings)?;
     let iterations = settings.iterations(mechanism)?;
+
     let salt = match &settings.salt {
         Some(text) => decode("salt", text)?,
         // A random text without spaces, as in Java.
@@ -28,18 +30,17 @@ pub(super) fn record(text: &str) -> Result<VersionedRecord, String> {
     let salted = match (&settings.salted_password, &settings.password) {
         (Some(text), _) if settings.salt.is_some() => decode("saltedpassword", text)?,
         (Some(_), None) => {
-            return Err("You must supply 'salt' with 'saltedpassword' to add-scram".to_owned());
+            bail!("You must supply 'salt' with 'saltedpassword' to add-scram");
         }
         (_, Some(password)) => {
             let rounds = iterations.unsigned_abs();
             mechanism.salted(password.as_bytes(), &salt, rounds)
         }
         (None, None) => {
-            return Err(
-                "You must supply one of 'password' or 'saltedpassword' to add-scram".to_owned(),
-            );
+            bail!("You must supply one of 'password' or 'saltedpassword' to add-scram");
         }
     };
+
     let keys = mechanism.keys(&salted);
     let record = UserScramCredentialRecord {
         name: settings.name,
@@ -56,10 +57,11 @@ pub(super) fn record(text: &str) -> Result<VersionedRecord, String> {
     })
 }
 
-fn decode(what: &str, text: &str) -> Result<Vec<u8>, String> {
+fn decode(what: &str, text: &str) -> anyhow::Result<Vec<u8>> {
     STANDARD
         .decode(text)
-        .map_err(|_| format!("Failed to decode given {what}: {text}"))
+        .ok()
+        .with_context(|| format!("Failed to decode given {what}: {text}"))
 }
 
 #[derive(Default)]
@@ -72,18 +74,19 @@ struct Settings {
 }
 
 impl Settings {
-    fn parse(text: &str) -> Result<Self, String> {
+    fn parse(text: &str) -> anyhow::Result<Self> {
         let inner = text
             .strip_prefix('[')
-            .ok_or("Expected configuration string to start with [")?
+            .context("Expected configuration string to start with [")?
             .strip_suffix(']')
-            .ok_or("Expected configuration string to end with ]")?;
+            .context("Expected configuration string to end with ]")?;
+
         let mut settings = Self::default();
         let mut name = None;
         for part in inner.split(',').filter(|part| !part.trim().is_empty()) {
-            let (key, value) = part
-                .split_once('=')
-                .ok_or_else(|| format!("Failed to find equals sign in SCRAM argument '{part}'"))?;
+            let (key, value) = part.split_once('=').with_context(|| {
+                format!("Failed to find equals sign in SCRAM argument '{part}'")
+            })?;
             let quoted = value
                 .strip_prefix('"')
                 .and_then(|rest| rest.strip_suffix('"'));
@@ -94,30 +97,27 @@ impl Settings {
                 "saltedpassword" => settings.salted_password = Some(value),
                 "salt" => settings.salt = Some(value),
                 "iterations" => settings.iterations = Some(value),
-                other => return Err(format!("Unknown SCRAM configurations: {other}")),
+                other => bail!("Unknown SCRAM configurations: {other}"),
             }
         }
-        settings.name = name.ok_or("You must supply 'name' to add-scram")?;
+        settings.name = name.context("You must supply 'name' to add-scram")?;
         Ok(settings)
     }
 
-    fn iterations(&self, mechanism: ScramMechanism) -> Result<i32, String> {
+    fn iterations(&self, mechanism: ScramMechanism) -> anyhow::Result<i32> {
         let Some(text) = &self.iterations else {
             return Ok(ITERATIONS_MIN);
         };
         let count: i32 = text
             .parse()
-            .map_err(|_| format!("Failed to parse iterations count: {text}"))?;
+            .ok()
+            .with_context(|| format!("Failed to parse iterations count: {text}"))?;
         let name = mechanism.constant();
         if count < ITERATIONS_MIN {
-            return Err(format!(
-                "The 'iterations' value must be >= {ITERATIONS_MIN} for add-scram using {name}"
-            ));
+            bail!("The 'iterations' value must be >= {ITERATIONS_MIN} for add-scram using {name}");
         }
         if count > ITERATIONS_MAX {
-            return Err(format!(
-                "The 'iterations' value must be <= {ITERATIONS_MAX} for add-scram using {name}"
-            ));
+            bail!("The 'iterations' value must be <= {ITERATIONS_MAX} for add-scram using {name}");
         }
         Ok(count)
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 
+use anyhow::{Context as _, bail};
 use kraftd_core::records::ControlRecord;
 use kraftd_core::records::control::{
     KRaftVersion, KRaftVersionFeature, KRaftVoter, KRaftVoters, VoterEndpoint,
@@ -25,8 +26,8 @@ const LOCAL: &str = "localhost";
 /// Parses `ID@HOST:PORT:DIRECTORY_ID,...`.
 ///
 /// # Errors
-/// The message about the first invalid part.
-pub(super) fn parse(text: &str) -> Result<BTreeMap<NodeId, Voter>, String> {
+/// A voter is invalid, or an id occurs twice.
+pub(super) fn parse(text: &str) -> anyhow::Result<BTreeMap<NodeId, Voter>> {
     let mut voters = BTreeMap::new();
     for part in text
         .split(',')
@@ -35,45 +36,47 @@ pub(super) fn parse(text: &str) -> Result<BTreeMap<NodeId, Voter>, String> {
     {
         let (id, voter) = parse_one(part)?;
         if voters.insert(id, voter).is_some() {
-            return Err(format!("Node id {id} was specified more than once."));
+            bail!("Node id {id} was specified more than once.");
         }
     }
     Ok(voters)
 }
 
-fn parse_one(text: &str) -> Result<(NodeId, Voter), String> {
+fn parse_one(text: &str) -> anyhow::Result<(NodeId, Voter)> {
     let (id, rest) = text
         .split_once('@')
-        .ok_or("No @ found in dynamic voter string.")?;
+        .context("No @ found in dynamic voter string.")?;
     let id: i32 = id
         .parse()
-        .map_err(|_| format!("Failed to parse node id in dynamic voter string: {id}"))?;
+        .ok()
+        .with_context(|| format!("Failed to parse node id in dynamic voter string: {id}"))?;
     if id < 0 {
-        return Err(format!(
-            "Invalid negative node id {id} in dynamic voter string."
-        ));
+        bail!("Invalid negative node id {id} in dynamic voter string.");
     }
+
     let (host, rest) = match rest.strip_prefix('[') {
         Some(rest) => {
             let missing = "Hostname began with left bracket, but no right bracket was found.";
-            let (host, rest) = rest.split_once(']').ok_or(missing)?;
+            let (host, rest) = rest.split_once(']').context(missing)?;
             (
                 host,
                 rest.strip_prefix(':')
-                    .ok_or("No colon following hostname could be found.")?,
+                    .context("No colon following hostname could be found.")?,
             )
         }
         None => rest
             .split_once(':')
-            .ok_or("No colon following hostname could be found.")?,
+            .context("No colon following hostname could be found.")?,
     };
+
     let (port, directory) = rest
         .split_once(':')
-        .ok_or("No colon following port could be found.")?;
+        .context("No colon following port could be found.")?;
     let port = port
         .parse()
-        .map_err(|_| format!("Failed to parse port in dynamic voter string: {port}"))?;
-    let directory = parse_base64url(directory).ok_or_else(|| {
+        .ok()
+        .with_context(|| format!("Failed to parse port in dynamic voter string: {port}"))?;
+    let directory = parse_base64url(directory).with_context(|| {
         format!("Failed to parse directory ID in dynamic voter string: {directory}")
     })?;
     Ok((
@@ -104,11 +107,11 @@ fn as_java_writes(host: &str) -> String {
 ///
 /// # Errors
 /// If the configuration names no controller listener.
-pub(super) fn standalone(config: &Config, directory: Uuid) -> Result<Voter, String> {
+pub(super) fn standalone(config: &Config, directory: Uuid) -> anyhow::Result<Voter> {
     let endpoint = config
         .advertised_listeners
         .first()
-        .ok_or("controller.listener.names names no listener of this node.")?;
+        .context("controller.listener.names names no listener of this node.")?;
     let host = endpoint
         .host
         .as_deref()

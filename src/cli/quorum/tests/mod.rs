@@ -437,7 +437,7 @@ fn json_keys_are_documented() {
 
 #[test]
 fn timeout_needs_a_unit_and_a_limit() {
-    assert_eq!(parse_timeout("500ms"), Ok(Duration::from_millis(500)));
+    assert_eq!(parse_timeout("500ms").unwrap(), Duration::from_millis(500));
     for wrong in ["3", "0s", "-1s", "2h", ""] {
         assert!(parse_timeout(wrong).is_err(), "{wrong}");
     }

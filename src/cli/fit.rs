@@ -1,0 +1,196 @@
+//! Fits finished lines, such as help and rows of tables, to the width of a terminal.
+//!
+//! Output without a terminal is never wrapped, because scripts read it line by line.
+
+use std::io::{self, Write};
+
+use anstream::adapter::strip_str;
+use console::{Term, measure_text_width};
+use kraftd_core::types::OneLine;
+
+/// Text in a narrower column is hard to read.
+pub(super) const COLUMN_MIN: usize = 30;
+/// Two spaces separate the columns of a line.
+const GAP: &str = "  ";
+
+/// The heading in a command's help whose next line is a shell command.
+pub(super) const EXAMPLE: &str = "Example:";
+
+/// `None` if the stream is not a terminal.
+pub(super) fn width_of(terminal: &Term) -> Option<usize> {
+    terminal.size_checked().map(|(_, columns)| columns.into())
+}
+
+/// Wraps help, which may have colour codes. Examples stay whole, so that they can be pasted.
+pub(super) fn help(text: &str, width: usize) -> String {
+    let mut fitted = String::new();
+    let mut is_example = false;
+    for line in text.lines() {
+        if is_example {
+            fitted += line;
+        } else {
+            fitted += &wrap(line, continuation_column(line, width), width);
+        }
+        fitted.push('\n');
+        is_example = line == EXAMPLE;
+    }
+    fitted
+}
+
+/// Wraps `line` at spaces, and continues it at the column `indent`. A word that is wider than the
+/// terminal, such as a long path, stays whole.
+pub(super) fn wrap(line: &str, indent: usize, width: usize) -> String {
+    if visible_width(line) <= width {
+        return line.to_owned();
+    }
+
+    let mut wrapped = String::new();
+    let mut column = 0;
+    for word in words(line) {
+        // A cell counts with its padding, so that all rows of a table break at the same column.
+        let cell = word.strip_suffix(GAP).unwrap_or_else(|| word.trim_end());
+        let length = visible_width(cell);
+        if column + length > width && !wrapped.trim().is_empty() {
+            column = indent.min(width.saturating_sub(length));
+            wrapped.truncate(wrapped.trim_end().len());
+            wrapped += &format!("\n{:column$}", "");
+        }
+        wrapped += word;
+        column += visible_width(word);
+    }
+    wrapped
+}
+
+fn visible_width(text: &str) -> usize {
+    strip_str(text).map(measure_text_width).sum()
+}
+
+/// Each word with the spaces after it. A command in backticks counts as one word.
+fn words(line: &str) -> Vec<&str> {
+    let mut words = Vec::new();
+    let mut start = 0;
+    let mut is_command = false;
+    for (at, letter) in line.char_indices() {
+        if letter != ' ' && !is_command && line[..at].ends_with(' ') {
+            words.push(&line[start..at]);
+            start = at;
+        }
+        is_command ^= letter == '`';
+    }
+    words.push(&line[start..]);
+    words
+}
+
+/// The start of the last column of `line` that is wide enough for prose, or else its indentation.
+fn continuation_column(line: &str, width: usize) -> usize {
+    let mut chosen = line.len() - line.trim_start().len();
+    let mut column = 0;
+    for word in words(line) {
+        column += visible_width(word);
+        if word.ends_with(GAP) && column + COLUMN_MIN <= width {
+            chosen = column;
+        }
+    }
+    chosen
+}
+
+/// A writer that escapes the control characters of each line, and wraps it for a terminal.
+pub(super) struct TextLines<'a> {
+    out: &'a mut dyn Write,
+    width: Option<usize>,
+    /// The start of a line whose end has not been written yet.
+    pending: Vec<u8>,
+}
+
+impl<'a> TextLines<'a> {
+    pub(super) fn new(out: &'a mut dyn Write, width: Option<usize>) -> Self {
+        Self {
+            out,
+            width,
+            pending: Vec::new(),
+        }
+    }
+
+    fn write_pending(&mut self) -> io::Result<()> {
+        let line = String::from_utf8_lossy(&self.pending);
+        match self.width {
+            Some(width) => {
+                let line = OneLine(&line).to_string();
+                let wrapped = wrap(&line, continuation_column(&line, width), width);
+                self.out.write_all(wrapped.as_bytes())?;
+            }
+            None => write!(self.out, "{}", OneLine(&line))?,
+        }
+        self.pending.clear();
+        Ok(())
+    }
+}
+
+impl Write for TextLines<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let Some(end) = memchr::memchr(b'\n', bytes) else {
+            self.pending.extend_from_slice(bytes);
+            return Ok(bytes.len());
+        };
+
+        self.pending.extend_from_slice(&bytes[..end]);
+        self.write_pending()?;
+        self.out.write_all(b"\n")?;
+        Ok(end + 1)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.write_pending()?;
+        self.out.flush()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn written(text: &str, width: Option<usize>) -> String {
+        let mut out = Vec::new();
+        let mut lines = TextLines::new(&mut out, width);
+        lines.write_all(text.as_bytes()).unwrap();
+        lines.flush().unwrap();
+        String::from_utf8(out).unwrap()
+    }
+
+    #[test]
+    fn description_continues_in_its_column_and_example_stays_whole() {
+        let example = "Example:\n  kraftd status --bootstrap-controller ctl-1:9093\n";
+        let option = "  \u{1b}[1m--all\u{1b}[0m  List all partitions, topics and";
+        assert_eq!(
+            help(&format!("{option} commands\n{example}"), 40),
+            format!("{option}\n         commands\n{example}")
+        );
+    }
+
+    #[test]
+    fn command_in_backticks_stays_whole() {
+        let wrapped = written("Next, run `kraftd apply FOLDER FILE` there.\n", Some(30));
+        assert_eq!(wrapped, "Next, run\n`kraftd apply FOLDER FILE`\nthere.\n");
+    }
+
+    #[test]
+    fn rows_of_a_table_break_at_the_same_column() {
+        let wrapped = written(
+            "ID  RACK  HOST          DIRS\n1   a     broker-1:909  2\n",
+            Some(20),
+        );
+        assert_eq!(
+            wrapped,
+            "ID  RACK\nHOST          DIRS\n1   a\nbroker-1:909  2\n"
+        );
+    }
+
+    #[test]
+    fn pipe_gets_escaped_whole_lines() {
+        let long = "word ".repeat(50);
+        assert_eq!(
+            written(&format!("{long}\na\u{1b}[2J\rb"), None),
+            format!("{long}\na\\u{{1b}}[2J\\rb")
+        );
+    }
+}

@@ -1,0 +1,149 @@
+//! The hint for a first argument that is neither a command nor a file.
+
+use std::path::Path;
+
+use kraftd_core::types::OneLine;
+
+use crate::observer::metadata::tree::distance;
+
+/// Words that a Kafka operator may try, and what does that job. A tool of Kafka is listed without
+/// `kafka-` and `.sh`.
+const ALTERNATIVES: [(&[&str], &str); 15] = [
+    (
+        &["restore", "import"],
+        "`kraftd recover BACKUP --to NEW_DIR` restores a backup",
+    ),
+    (
+        &["snapshot", "export"],
+        "`kraftd backup SOURCE FILE` writes the metadata to a file",
+    ),
+    (
+        &["topics", "topic", "partitions"],
+        "kafka-topics.sh manages topics, and `kraftd state SOURCE topics` lists them",
+    ),
+    (
+        &["configs", "config"],
+        "kafka-configs.sh changes dynamic configs, `kraftd state SOURCE configs` lists them, and \
+         `kraftd check-config FILE` checks a server.properties",
+    ),
+    (
+        &["acls", "acl"],
+        "kafka-acls.sh manages ACLs, and `kraftd state SOURCE acls` lists them",
+    ),
+    (
+        &["features", "upgrade"],
+        "kafka-features.sh changes feature levels, and `kraftd state SOURCE features` shows them",
+    ),
+    (
+        &["cluster", "brokers"],
+        "`kraftd state SOURCE brokers` lists the brokers, and kafka-cluster.sh unregisters one",
+    ),
+    (
+        &["metadata-quorum", "add-controller", "remove-controller"],
+        "kafka-metadata-quorum.sh adds and removes voters, and \
+         `kraftd quorum --bootstrap-controller HOST:PORT` describes the quorum",
+    ),
+    (
+        &["metadata-shell", "shell", "describe", "list"],
+        "`kraftd state SOURCE` shows the metadata, with the paths of kafka-metadata-shell.sh",
+    ),
+    (
+        &["dump-log", "log", "logs"],
+        "`kraftd dump PATH` prints the metadata log",
+    ),
+    (
+        &["reassign-partitions", "reassign", "rebalance", "drain"],
+        "`kraftd plan SOURCE --balance` or `kraftd plan SOURCE --drain 4` prints a reassignment, \
+         and kafka-reassign-partitions.sh executes it",
+    ),
+    (
+        &["leader-election", "election"],
+        "kafka-leader-election.sh elects preferred leaders, and \
+         `kraftd elect --bootstrap-server HOST:PORT` compares the replicas of offline partitions",
+    ),
+    (
+        &["storage", "init"],
+        "the commands of kafka-storage.sh need no prefix, as in \
+         `kraftd format --config FILE --cluster-id ID --standalone`",
+    ),
+    (
+        &["server-start", "run", "serve"],
+        "`kraftd start FILE` runs a controller",
+    ),
+    (
+        &["server-stop", "stop", "restart"],
+        "SIGTERM stops a controller cleanly, and \
+         `kraftd can-stop --bootstrap-controller HOST:PORT --node 1` says whether that is safe",
+    ),
+];
+
+/// The message for `word`, or `None` if it is a command, an option or a path.
+pub(super) fn unknown_command(word: &str, all: &clap::Command) -> Option<String> {
+    if word.starts_with('-') || all.find_subcommand(word).is_some() || Path::new(word).exists() {
+        return None;
+    }
+    if let Some(alternative) = alternative(word) {
+        return Some(format!("'{word}' is not a command: {alternative}"));
+    }
+    // A mistyped path is better explained by the error of reading it.
+    if word.contains(['/', '.']) {
+        return None;
+    }
+
+    let shown = OneLine(word);
+    Some(match nearest_command(word, all) {
+        Some(name) => format!("'{shown}' is not a command; did you mean the command '{name}'?"),
+        None => {
+            format!("'{shown}' is neither a command nor a file; `kraftd help` lists the commands")
+        }
+    })
+}
+
+/// What does the job that an operator means by `word`, such as `topics` or `kafka-topics.sh`.
+pub(super) fn alternative(word: &str) -> Option<&'static str> {
+    let name = match word.strip_prefix("kafka-") {
+        Some(tool) => tool.strip_suffix(".sh").unwrap_or(tool),
+        None => word,
+    };
+    let (_, alternative) = ALTERNATIVES
+        .iter()
+        .find(|(words, _)| words.contains(&name))?;
+    Some(alternative)
+}
+
+fn nearest_command<'a>(word: &str, all: &'a clap::Command) -> Option<&'a str> {
+    let word = word.to_lowercase();
+    let names = all.get_subcommands().map(clap::Command::get_name);
+    let near = names.filter_map(|name| {
+        // Swapped letters are a likelier mistake than two wrong ones.
+        let is_swapped =
+            name.len() == word.len() && word.chars().all(|letter| name.contains(letter));
+        let is_other = !name.starts_with(&word) && !is_swapped;
+        Some((distance(name, &word, 2)?, is_other, name))
+    });
+    near.min().map(|(_, _, name)| name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_command_in_a_hint_parses() {
+        let all = super::super::command();
+        for (words, hint) in ALTERNATIVES {
+            let hidden = words
+                .iter()
+                .find(|word| all.find_subcommand(word).is_some());
+            assert_eq!(hidden, None);
+
+            let commands = Vec::from_iter(hint.split('`').skip(1).step_by(2));
+            assert!(!commands.is_empty(), "{hint}");
+            for command in commands {
+                let parsed = all.clone().try_get_matches_from(command.split(' '));
+                let parsed = parsed.unwrap_or_else(|error| panic!("{command}: {error}"));
+                assert_eq!(parsed.subcommand_name(), command.split(' ').nth(1));
+            }
+        }
+    }
+}
