@@ -119,7 +119,10 @@ fn each_message_names_the_origin_of_its_property() {
             refuses(&words, &[], "(from --override)");
         }
         let mut variables = Vec::from_iter(tls.map(|(key, value)| kafka_variable(key, value)));
-        variables.extend(work.server().map(|(key, value)| kafka_variable(key, &value)));
+        variables.extend(
+            work.server()
+                .map(|(key, value)| kafka_variable(key, &value)),
+        );
         let (name, _) = kafka_variable(key, value);
         variables.push(variable(&name, value));
         refuses("container", &variables, &format!("(from {name})"));
@@ -164,7 +167,11 @@ fn invalid_address_is_named_as_the_user_gave_it() {
         let text = work.refuses("status", &variables, &["=my-controller: ", &origin]);
         assert!(!text.contains(flag), "{text}");
     }
-    work.refuses("start server.properties --http 9404", &[], &["--http 9404: "]);
+    work.refuses(
+        "start server.properties --http 9404",
+        &[],
+        &["--http 9404: "],
+    );
 }
 
 /// Each of these texts is also a part of a message about a controller's config.
@@ -220,9 +227,7 @@ fn one_run_reports_properties_keystores_and_jaas_entries() {
     ] {
         work.write_server(&format!("{files}{mistake}={value}"));
         let findings = work.findings("--json");
-        let origin = |file: &str, line: u32| {
-            json!({"file": file, "line": line, "variable": null, "flag": null})
-        };
+        let origin = |file: &str, line: u32| json!({"file": file, "line": line, "variable": null, "flag": null});
         let (server, client) = ("server.properties", "kraftd.broker.client.config");
         for (key, kind, origin) in [
             (mistake, kind, origin(server, 15)),

@@ -9,7 +9,9 @@ use kraftd_core::types::format::EXAMPLES_MAX;
 use kraftd_core::types::{OneLine, counted};
 use kraftd_shell::storage::strays;
 use kraftd_shell::storage::verify::metadata::Metadata;
-use kraftd_shell::storage::verify::{self, CheckedCheckpoint, Finding, FindingKind, Report, Severity};
+use kraftd_shell::storage::verify::{
+    self, CheckedCheckpoint, Finding, FindingKind, Report, Severity,
+};
 use serde_json::{Value, json};
 
 use crate::observer::metadata::origin::Origin;
@@ -31,7 +33,8 @@ pub fn fsck(
 ) -> anyhow::Result<u8> {
     super::path::named(path)?;
     let origin = Origin::Files(path.into());
-    let mut report = origin.read(|files| anyhow::Ok(verify::verify::<Metadata>(files, progress)?))?;
+    let mut report =
+        origin.read(|files| anyhow::Ok(verify::verify::<Metadata>(files, progress)?))?;
     report.path = path.to_path_buf();
     report.findings.extend(stray_notes(path)?);
 

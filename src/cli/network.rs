@@ -17,8 +17,7 @@ pub(super) struct Network {
 impl Network {
     pub(super) fn new() -> Result<Self, Failure> {
         let runtime = Builder::new_current_thread().enable_all().build();
-        let runtime =
-            runtime.map_err(|error| {
+        let runtime = runtime.map_err(|error| {
             FailureKind::Invalid.with(format!("cannot start the network client: {error}"))
         })?;
         Ok(Self {

@@ -45,7 +45,9 @@ impl Remote {
     /// Adds to a failure to get the log that the brokers cannot replace the log.
     pub(super) fn without_log(&self, what: &str, error: anyhow::Error) -> anyhow::Error {
         use FailureKind::{Denied, Hidden, Unreachable};
-        let failure = error.chain().find_map(|cause| cause.downcast_ref::<Failure>());
+        let failure = error
+            .chain()
+            .find_map(|cause| cause.downcast_ref::<Failure>());
         match failure.map(|failure| failure.kind) {
             Some(kind @ (Denied | Hidden | Unreachable)) if self.names_brokers() => {
                 let need = "needs the metadata log, which only the controllers serve";
@@ -106,7 +108,10 @@ impl Remote {
         };
 
         let config = ClientConfig::read(&ClientOptions {
-            file: args.broker_config.as_deref().or(args.command_config.as_deref()),
+            file: args
+                .broker_config
+                .as_deref()
+                .or(args.command_config.as_deref()),
             place,
             servers,
             ..ClientOptions::default()

@@ -74,7 +74,10 @@ pub(super) fn run(
     platform: &Platform,
     all: fn() -> clap::Command,
 ) -> anyhow::Result<ExitCode> {
-    let file = args.file.as_ref().context("no server.properties file given")?;
+    let file = args
+        .file
+        .as_ref()
+        .context("no server.properties file given")?;
     let levels = logging::start(&args.logs, platform.log4j.as_ref())?;
     if let Some(greeting) = &platform.greeting {
         tracing::info!("{greeting}");

@@ -258,8 +258,7 @@ impl Reader {
     /// Continues with the oldest snapshot that the log follows.
     fn jump(&mut self, log_start: Offset, events: &mut Vec<Event>) -> anyhow::Result<()> {
         let dir = self.live.dir();
-        let ids = listing::list(dir)?
-            .checkpoints;
+        let ids = listing::list(dir)?.checkpoints;
         let id = ids.into_iter().filter(|id| id.offset >= log_start).min();
         let id: OffsetAndEpoch = id.context("the snapshot before the log is missing")?;
         let loaded = snapshot::load_whole(dir, id, true)?;

@@ -36,8 +36,7 @@ pub(super) fn run<F: Future<Output: Send>>(
     serve: impl FnOnce(Shell) -> F + Send,
 ) -> anyhow::Result<F::Output> {
     let clock = Clock::start();
-    let runtimes =
-        Runtimes::start().context("Cannot start the network threads")?;
+    let runtimes = Runtimes::start().context("Cannot start the network threads")?;
     let runtime = &runtimes.quorum;
     // Before everything else, because an unhandled signal ends the process.
     let signals = {

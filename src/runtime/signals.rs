@@ -23,8 +23,7 @@ pub(super) struct StopSignals {
 impl Signals {
     /// Must be called inside a tokio runtime.
     pub(super) fn listen() -> anyhow::Result<Self> {
-        let listen =
-            |kind| signal(kind).context(NO_SIGNALS);
+        let listen = |kind| signal(kind).context(NO_SIGNALS);
         let hangup = SignalKind::hangup();
         // As in Java, `nohup` keeps its effect.
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();

@@ -4,7 +4,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::mpsc::Sender;
 
-use kraftd_shell::storage::named::NamedPath;
 use anyhow::{Context as _, anyhow};
 use kraftd_core::disk::StoredSnapshot;
 use kraftd_core::image::Image;
@@ -12,6 +11,7 @@ use kraftd_core::image::replayer::{BadRecord, Incomplete, OnFault, Replayer, Vis
 use kraftd_core::node::{Event, Loaded};
 use kraftd_core::records::{DecodeError, Record, VersionedRecord};
 use kraftd_core::types::{Offset, OffsetAndEpoch};
+use kraftd_shell::storage::named::NamedPath;
 use kraftd_shell::storage::reader::read_ahead;
 use kraftd_shell::storage::snapshot::{self, SnapshotFile};
 

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use kafka_protocol::messages::MetadataRequest;
 use kraftd::runtime::{Client, ClientConfig, ClientOptions};
-use kraftd_shell::config::client::{BootstrapAddresses, PeerKind};
 use kraftd_core::types::log_end::{LogEnds, QueriedPartition};
 use kraftd_core::types::{NodeId, PartitionId};
 use kraftd_shell::config::HostPort;
+use kraftd_shell::config::client::{BootstrapAddresses, PeerKind};
 use kraftd_shell::server::brokers::log_ends::{self, Recipient};
 use kraftd_shell::server::peer::PeerSettings;
 

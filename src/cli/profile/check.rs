@@ -104,10 +104,13 @@ struct InvalidProfile {
 impl fmt::Display for InvalidProfile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let file = self.file.display();
-        let lines = self.mistakes.iter().map(|Mistake { line, message }| match line {
-            Some(line) => format!("{file}, line {line}: {message}"),
-            None => format!("{file}: {message}"),
-        });
+        let lines = self
+            .mistakes
+            .iter()
+            .map(|Mistake { line, message }| match line {
+                Some(line) => format!("{file}, line {line}: {message}"),
+                None => format!("{file}: {message}"),
+            });
         f.write_str(&Vec::from_iter(lines).join("\n"))
     }
 }
@@ -155,7 +158,10 @@ pub(super) fn read(file: PathBuf, name: &Path, role: Role) -> anyhow::Result<Sid
             // The only other cause is an empty list of addresses.
             _ => vec![Mistake {
                 line: (lines.iter().rfind(|line| line.key == role.key)).map(|line| line.number),
-                message: format!("{} has no address; write it as host:port,host:port", role.key),
+                message: format!(
+                    "{} has no address; write it as host:port,host:port",
+                    role.key
+                ),
             }],
         })
     })?;

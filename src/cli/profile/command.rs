@@ -200,7 +200,10 @@ fn delete(profiles: &Profiles, name: &str) -> anyhow::Result<ExitCode> {
             .all(|role| file.file_name() != role.file)
     }) {
         let path = other.path();
-        bail!("{} is no file of the profile: move it away first", path.display());
+        bail!(
+            "{} is no file of the profile: move it away first",
+            path.display()
+        );
     }
     fs::remove_dir_all(&dir).with_context(cannot)?;
     if profiles.current().as_deref() == Some(name) {

@@ -108,9 +108,7 @@ impl Profiles {
         let dir = self.path(name)?;
         if !dir.is_dir() {
             let folder = self.folder()?.display();
-            bail!(
-                "{folder} has no profile {name}: `kraftd profile` lists all"
-            );
+            bail!("{folder} has no profile {name}: `kraftd profile` lists all");
         }
         Ok(dir)
     }

@@ -91,15 +91,11 @@ async fn query_at(
 ) -> Result<Result<Brokers, UnusableBroker>, PeerError> {
     let mut connection = Connection::open(settings, address).await?;
     if connection.is_controller() {
-        return Ok(Err(
-            UnusableBroker::Controller
-        ));
+        return Ok(Err(UnusableBroker::Controller));
     }
     let cluster = connection.describe_cluster().await;
     if cluster.is_err() && connection.has_zookeeper() {
-        return Ok(Err(
-            UnusableBroker::ZooKeeper
-        ));
+        return Ok(Err(UnusableBroker::ZooKeeper));
     }
     let cluster = match cluster? {
         Ok(cluster) => cluster,

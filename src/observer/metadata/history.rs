@@ -2,13 +2,13 @@
 
 use std::ops::ControlFlow;
 
-use kraftd_shell::storage::named::NamedPath;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::Image;
 use kraftd_core::image::replayer::{Admission, BadRecord, OnFault, Replayer, Visitor};
 use kraftd_core::records::batch::Batch;
 use kraftd_core::records::{DecodeError, Record, VersionedRecord};
 use kraftd_core::types::Offset;
+use kraftd_shell::storage::named::NamedPath;
 use kraftd_shell::storage::reader::{Replay, Target, read_ahead};
 
 use super::change::Change;

@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use kraftd_shell::storage::named::NamedPath;
 use kraftd_common::Failure;
 use kraftd_core::types::Offset;
 use kraftd_diagnosis::Timeline;
 use kraftd_shell::storage::backup::archive;
+use kraftd_shell::storage::named::NamedPath;
 use tempfile::TempDir;
 
 use super::past::{self, At, Past, Target};
@@ -15,7 +15,10 @@ use super::timeline;
 pub enum Origin {
     Files(PathBuf),
     /// The backup `name`, while it is unpacked in `dir`.
-    Unpacked { dir: PathBuf, name: PathBuf },
+    Unpacked {
+        dir: PathBuf,
+        name: PathBuf,
+    },
     /// A copy, which is deleted with this value.
     Cluster {
         servers: String,

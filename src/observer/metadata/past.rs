@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use kraftd_shell::storage::named::NamedPath;
 use jiff::civil;
 use jiff::tz::TimeZone;
 use kraftd_common::{Failure, FailureKind};
@@ -15,6 +14,7 @@ use kraftd_shell::storage::formats::commit_file::{self, COMMIT_FILE};
 use kraftd_shell::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use kraftd_shell::storage::formats::quorum_state::QUORUM_STATE_FILE;
 use kraftd_shell::storage::listing::{Location, checkpoint_name};
+use kraftd_shell::storage::named::NamedPath;
 pub use kraftd_shell::storage::reader::Target;
 use kraftd_shell::storage::reader::{
     DamageKind, Replay, Role, Source, SourceKind, Step, read_ahead,

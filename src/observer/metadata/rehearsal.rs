@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use kraftd_shell::storage::named::NamedPath;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::Settings;
 use kraftd_core::controller::rehearsal::{Counts, Difference, Rehearsal, Report};
@@ -13,6 +12,7 @@ use kraftd_core::types::format::{age_ms, count, duration, examples, list, number
 use kraftd_core::types::time::iso_time;
 use kraftd_core::types::{Offset, OneLine};
 use kraftd_shell::storage::listing::{self, Location};
+use kraftd_shell::storage::named::NamedPath;
 use serde_json::{Value, json};
 
 use super::history;

@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use kraftd_shell::storage::named::NamedPath;
 use kraftd_common::Failure;
 use kraftd_core::node::Published;
 use kraftd_core::types::Offset;
 use kraftd_diagnosis::Timeline;
 use kraftd_shell::storage::listing;
+use kraftd_shell::storage::named::NamedPath;
 use kraftd_shell::storage::reader::{Item, Source};
 
 use super::follower::{LogFollower, Read};

@@ -3,7 +3,6 @@
 
 use std::path::{Path, PathBuf};
 
-use kraftd_shell::storage::named::NamedPath;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::replayer::{BadRecord, Incomplete, OnFault, Replayer, Visitor};
 use kraftd_core::node::{Published, RetentionRules};
@@ -15,6 +14,7 @@ use kraftd_shell::storage::copy::{self, Comparison, Content, LogCopy};
 use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
 use kraftd_shell::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
 use kraftd_shell::storage::listing::Location;
+use kraftd_shell::storage::named::NamedPath;
 use kraftd_shell::storage::reader::Tail;
 use kraftd_shell::storage::{MetaProperties, StorageFault};
 

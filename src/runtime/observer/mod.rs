@@ -266,9 +266,7 @@ impl Observer {
             Some(id) => snapshot::load(&dir, id, true),
             None => Ok((Image::empty(), None)),
         });
-        let (image, incomplete) = loaded
-            .await
-            .map_err(|_| anyhow!(snapshot::PANIC))??;
+        let (image, incomplete) = loaded.await.map_err(|_| anyhow!(snapshot::PANIC))??;
         let end = newest.map_or(Offset::ZERO, |id| id.offset);
         // Logins to HTTP must not accept users that were deleted after the snapshot.
         let http = self.client.secured.http.as_ref();

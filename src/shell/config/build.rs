@@ -18,7 +18,9 @@ pub(crate) fn config(values: &Values, facts: Facts) -> Config {
     let names = values.list("controller.listener.names").unwrap_or_default();
     let log_dirs = log_dirs(values);
     let metadata_log_dir = values.text("metadata.log.dir").map(PathBuf::from);
-    let node_id = values.number_of("node.id").and_then(|id| id.try_into().ok());
+    let node_id = values
+        .number_of("node.id")
+        .and_then(|id| id.try_into().ok());
     let node_id = node_id.map_or(NodeId::NONE, NodeId);
     let listeners = facts.listeners.iter();
     Config {

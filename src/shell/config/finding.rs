@@ -138,7 +138,11 @@ impl PropertyOrigins {
 /// Adds the findings of a later stage, such as that of the keystores. Those about a property that
 /// is refused already would only be a consequence.
 pub fn add_further(findings: &mut Vec<Finding>, mut further: Vec<Finding>) {
-    further.retain(|new| !findings.iter().any(|old| old.refuses() && old.key == new.key));
+    further.retain(|new| {
+        !findings
+            .iter()
+            .any(|old| old.refuses() && old.key == new.key)
+    });
     findings.append(&mut further);
 }
 

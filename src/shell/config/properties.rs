@@ -28,7 +28,10 @@ pub(crate) enum Charset {
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ReadError {
     #[error("{}", super::access::describe(.path, .cause))]
-    Io { path: PathBuf, cause: Arc<io::Error> },
+    Io {
+        path: PathBuf,
+        cause: Arc<io::Error>,
+    },
     #[error("it is larger than {FILE_BYTES_MAX} bytes")]
     TooLarge,
     #[error("{0}")]

@@ -153,7 +153,11 @@ impl Scope {
     /// The prefix with which a user sets a key for exactly this scope.
     #[must_use]
     pub fn prefix(&self) -> &str {
-        if self.is_client() { "" } else { &self.prefixes[0] }
+        if self.is_client() {
+            ""
+        } else {
+            &self.prefixes[0]
+        }
     }
 
     /// The name under which `key` is set, for messages; the name to set where it is not.
@@ -162,7 +166,9 @@ impl Scope {
         if let (Some(section), jaas::KEY, None) = (&self.jaas, key, self.own(key)) {
             return section.name.clone();
         }
-        let found = self.candidates(key).find(|name| self.texts.contains_key(name));
+        let found = self
+            .candidates(key)
+            .find(|name| self.texts.contains_key(name));
         found.unwrap_or_else(|| format!("{}{}", self.prefix(), self.written(key)))
     }
 

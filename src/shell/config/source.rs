@@ -59,8 +59,14 @@ impl Source {
             rule,
             fix: fix.to_owned(),
         };
-        let refuse =
-            |line, rule| finding(Severity::Error, line, rule, "name a readable properties file");
+        let refuse = |line, rule| {
+            finding(
+                Severity::Error,
+                line,
+                rule,
+                "name a readable properties file",
+            )
+        };
 
         let bytes = properties::read(path)
             .map_err(|error| refuse(None, format!("the configuration cannot be read: {error}")))?;

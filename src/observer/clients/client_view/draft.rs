@@ -39,11 +39,7 @@ impl Draft {
             .map_err(|bad| anyhow!("{}", bad.cause))?;
         if let Some(all) = &mut self.records {
             let version = record.record_type().version_max;
-            all.push(
-                record
-                    .at(version)
-                    .encode()?,
-            );
+            all.push(record.at(version).encode()?);
         }
         Ok(())
     }

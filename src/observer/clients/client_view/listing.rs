@@ -37,10 +37,7 @@ impl Listing<'_> {
     }
 
     async fn read_brokers(&mut self, protocol: SecurityProtocol) -> anyhow::Result<()> {
-        let fenced = self
-            .connection
-            .list_fenced_brokers()
-            .await?;
+        let fenced = self.connection.list_fenced_brokers().await?;
         if fenced.is_some() {
             self.brokers.clear();
         }
@@ -106,10 +103,7 @@ impl Listing<'_> {
     async fn read_pages(&mut self, names: &[String]) -> anyhow::Result<()> {
         let mut from = None;
         loop {
-            let page = self
-                .connection
-                .list_partitions(names, from)
-                .await?;
+            let page = self.connection.list_partitions(names, from).await?;
             for (name, partition) in page.partitions {
                 self.add(&name, partition)?;
             }

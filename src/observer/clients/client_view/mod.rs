@@ -284,10 +284,7 @@ impl ClientView {
         address: HostPort,
     ) -> anyhow::Result<i64> {
         self.reported_at = Instant::now();
-        let report = self
-            .reports
-            .next(&self.settings, &address)
-            .await?;
+        let report = self.reports.next(&self.settings, &address).await?;
         let committed = report
             .as_ref()
             .ok()

@@ -192,7 +192,10 @@ impl<'e> State<'_, 'e> {
         let mut usable = brokers.filter(|it| it.has_uncordoned_dir());
         let total = usable.clone().count();
         if total < needed {
-            return Err(NotUndone::TooFewBrokers { needed, usable: total });
+            return Err(NotUndone::TooFewBrokers {
+                needed,
+                usable: total,
+            });
         }
         if !usable.any(|it| it.is_active()) {
             return Err(NotUndone::NoActiveBroker);
@@ -301,9 +304,7 @@ impl<'e> State<'_, 'e> {
             return Ok(());
         }
         if removes && *resource == ConfigResource::all_brokers() {
-            return Err(
-                NotUndone::RequiredByElr,
-            );
+            return Err(NotUndone::RequiredByElr);
         }
 
         let has_elr = (self.now.topics_unordered())

@@ -97,7 +97,8 @@ pub(super) fn protocol(pairs: &Pairs) -> Result<SecurityProtocol, Finding> {
     let listener = entries(text(pairs, CONTROLLER_NAMES)).next();
     let (key, name) = match listener {
         Some(listener) => {
-            let mut map = entries(text(pairs, PROTOCOL_MAP)).filter_map(|pair| pair.split_once(':'));
+            let mut map =
+                entries(text(pairs, PROTOCOL_MAP)).filter_map(|pair| pair.split_once(':'));
             let found = map.find(|(name, _)| name.trim().eq_ignore_ascii_case(listener));
             (PROTOCOL_MAP, found.map(|(_, protocol)| protocol))
         }
@@ -124,7 +125,12 @@ pub(super) fn timeout(pairs: &Pairs, key: &str) -> Result<Option<Duration>, Find
         Ok(ms @ 1..=0x7fff_ffff) => Ok(Some(Duration::from_millis(ms))),
         _ => {
             let fix = format!("write milliseconds from 1 to {}", i32::MAX);
-            Err(invalid(key, Some(&entry.text), "is not a time".into(), &fix))
+            Err(invalid(
+                key,
+                Some(&entry.text),
+                "is not a time".into(),
+                &fix,
+            ))
         }
     }
 }

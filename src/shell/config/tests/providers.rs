@@ -201,5 +201,11 @@ fn settings_of_tls_are_read_again() {
         [new]
     );
     fs::remove_file(&file).unwrap();
-    assert!(provided.read_tls().unwrap_err().rule.contains("has no value"));
+    assert!(
+        provided
+            .read_tls()
+            .unwrap_err()
+            .rule
+            .contains("has no value")
+    );
 }

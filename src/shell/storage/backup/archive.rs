@@ -13,8 +13,8 @@ use flate2::write::GzEncoder;
 use kraftd_common::{Failure, FailureKind};
 use tempfile::{NamedTempFile, TempDir};
 
-use crate::storage::named::NamedPath;
 use crate::storage::fs::{self, File, Mode, atomic};
+use crate::storage::named::NamedPath;
 
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// A backup has fewer than ten entries, and about 150 bytes for each partition.

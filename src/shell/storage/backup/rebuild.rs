@@ -7,7 +7,6 @@ use kraftd_core::raft::{ControlRecord, QuorumState, VoterNode};
 use kraftd_core::records::VersionedRecord;
 use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid};
 
-use crate::storage::named::NamedPath;
 use super::files::create_private;
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
@@ -17,6 +16,7 @@ use crate::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
 use crate::storage::fs::{self, File, atomic};
 use crate::storage::listing::PARTITION_DIR;
 use crate::storage::log::segment;
+use crate::storage::named::NamedPath;
 use crate::storage::reader::scan::wire_records;
 use crate::storage::reader::{Item, Source, Target};
 use crate::storage::snapshot::{self, SnapshotWriter};

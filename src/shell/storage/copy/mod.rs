@@ -55,7 +55,9 @@ impl LogCopy {
         snapshots.retain(|it| it.offset <= until);
         let first = segments.first().copied().unwrap_or_default();
         let loaded = match snapshots.last() {
-            Some(id) => C::of_snapshot(dir.into(), *id).ok().map(|it| (it, id.offset)),
+            Some(id) => C::of_snapshot(dir.into(), *id)
+                .ok()
+                .map(|it| (it, id.offset)),
             None => (first == Offset::ZERO).then(|| (C::default(), first)),
         };
         let Some((mut content, loaded_end)) = loaded else {

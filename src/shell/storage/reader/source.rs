@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 
-use crate::storage::named::NamedPath;
 use super::file::MetadataFile;
 use super::walk::{LogWalk, Walk};
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
@@ -16,6 +15,7 @@ use crate::storage::listing::{
 };
 use crate::storage::log::segment::log_path;
 use crate::storage::misplaced;
+use crate::storage::named::NamedPath;
 use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 
 /// How often a directory is listed again because a file was deleted before it was opened.

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use kraftd_core::types::quote;
 use kraftd_shell::config::java_pattern::{self, Replacement};
-use kraftd_shell::config::{ReadError, read_text};
 use kraftd_shell::config::yaml::{self, Node};
+use kraftd_shell::config::{ReadError, read_text};
 use regex::{Regex, RegexBuilder};
 
 use crate::observer::http::metrics::mbean::ObjectName;
