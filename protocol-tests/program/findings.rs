@@ -2,7 +2,6 @@
 
 use std::fs;
 
-use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::harness::node::HOST;
@@ -68,12 +67,6 @@ impl Workspace {
         assert!(matches!(ended.code, Some(1 | 2)), "{words}: {ended:?}");
         assert!(text.lines().any(has_all), "{words}: {parts:?}: {text}");
         text
-    }
-
-    fn findings(&self, options: &str) -> Vec<Value> {
-        let ended = self.run(&format!("check-config server.properties {options}"), &[]);
-        let document: Value = serde_json::from_str(&ended.out).unwrap();
-        document["findings"].as_array().unwrap().clone()
     }
 }
 
@@ -219,28 +212,25 @@ fn one_run_reports_properties_keystores_and_jaas_entries() {
          kraftd.broker.client.listener=A\nkraftd.broker.client.config=client\n"
     );
 
-    for (mistake, value, kind) in [
-        ("kraftd.protection.enable", "false", "unknown"),
-        ("node.id", "one", "value"),
-        ("controller.quorum.election.timeout.ms", "-1", "value"),
-        ("zookeeper.metadata.migration.enable", "true", "value"),
+    for (mistake, value) in [
+        ("kraftd.protection.enable", "false"),
+        ("node.id", "one"),
+        ("controller.quorum.election.timeout.ms", "-1"),
+        ("zookeeper.metadata.migration.enable", "true"),
     ] {
         work.write_server(&format!("{files}{mistake}={value}"));
-        let findings = work.findings("--json");
-        let origin = |file: &str, line: u32| json!({"file": file, "line": line, "variable": null, "flag": null});
-        let (server, client) = ("server.properties", "kraftd.broker.client.config");
-        for (key, kind, origin) in [
-            (mistake, kind, origin(server, 15)),
-            ("ssl.keystore.location", "tls", origin(server, 8)),
-            (JAAS, "authentication", origin(server, 12)),
-            (client, "value", origin("client", 3)),
-            (client, "tls", origin("client", 4)),
-            (client, "authentication", origin("client", 5)),
+        let report = work.run("check-config server.properties", &[]).out;
+
+        for (key, origin) in [
+            (mistake, "(from server.properties, line 15)"),
+            ("ssl.keystore.location", "(from server.properties, line 8)"),
+            (JAAS, "(from server.properties, line 12)"),
+            ("request.timeout.ms", "(from client, line 3)"),
+            ("ssl.truststore.location", "(from client, line 4)"),
+            ("sasl.jaas.config", "(from client, line 5)"),
         ] {
-            let is_expected = |finding: &Value| {
-                finding["key"] == key && finding["kind"] == kind && finding["origin"] == origin
-            };
-            assert!(findings.iter().any(is_expected), "{key}: {findings:#?}");
+            let is_expected = |line: &str| line.contains(key) && line.contains(origin);
+            assert!(report.lines().any(is_expected), "{key}: {report}");
         }
     }
 }

@@ -4,9 +4,7 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use kraftd_core::types::{OneLine, counted};
-use kraftd_shell::config::{
-    self, Config, Finding, FindingKind, Override, PropertyOrigin, Severity, jvm,
-};
+use kraftd_shell::config::{self, Config, Finding, FindingKind, Override, Severity, jvm};
 use kraftd_shell::storage::recovery::presence;
 use serde_json::json;
 
@@ -87,36 +85,6 @@ const fn label(severity: Severity) -> &'static str {
     }
 }
 
-const fn kind_name(kind: FindingKind) -> &'static str {
-    match kind {
-        FindingKind::File => "file",
-        FindingKind::Missing => "missing",
-        FindingKind::Value => "value",
-        FindingKind::Unknown => "unknown",
-        FindingKind::Unused => "unused",
-        FindingKind::Provider => "provider",
-        FindingKind::Tls => "tls",
-        FindingKind::Authentication => "authentication",
-        FindingKind::Directory => "directory",
-        FindingKind::Jvm => "jvm",
-    }
-}
-
-fn origin_json(origin: &PropertyOrigin) -> serde_json::Value {
-    let mut object = json!({"file": null, "line": null, "variable": null, "flag": null});
-    match origin {
-        PropertyOrigin::File { path, line } => {
-            object["file"] = json!(path.display().to_string());
-            object["line"] = json!(line);
-        }
-        PropertyOrigin::Variable(name) => object["variable"] = json!(name),
-        PropertyOrigin::Override | PropertyOrigin::Flag(_) => {
-            object["flag"] = json!(origin.to_string());
-        }
-    }
-    object
-}
-
 fn print_text(
     path: &Path,
     findings: &[Finding],
@@ -157,8 +125,6 @@ fn print_json(
             "value": finding.value,
             "rule": finding.rule,
             "fix": finding.fix,
-            "kind": kind_name(finding.kind),
-            "origin": finding.origin.as_deref().map(origin_json),
         })
     });
     let document = json!({
@@ -265,9 +231,6 @@ mod tests {
         assert_eq!(finding["key"], "num.partitions");
         assert_eq!(finding["value"], "0");
         assert_eq!(finding["rule"], "must be from 1 to 2147483647");
-        assert_eq!(finding["kind"], "value");
-        assert_eq!(finding["origin"]["file"], document["file"]);
-        assert_eq!(finding["origin"]["line"], 7);
     }
 
     #[test]

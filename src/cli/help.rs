@@ -189,7 +189,7 @@ kraftd check-config --json: one object
   file                   the argument
   starts                 whether the controller would start
   findings               each with severity (error, unsupported, warning or note), key,
-                         value, rule, fix, kind, and origin: null, or file, line, variable and flag
+                         value, rule and fix
 ";
 
 #[cfg(test)]

@@ -36,13 +36,13 @@ mod tests {
     #[test]
     fn files_of_a_copy_are_named_after_its_source() {
         let copy = NamedPath {
-            path: Path::new("/tmp/copy"),
+            path: Path::new("scratch/copy"),
             name: Path::new("backup.tgz"),
         };
         for (file, name) in [
-            ("/tmp/copy", "backup.tgz"),
-            ("/tmp/copy/a/0.log", "backup.tgz/a/0.log"),
-            ("/tmp/copy2/0.log", "/tmp/copy2/0.log"),
+            ("scratch/copy", "backup.tgz"),
+            ("scratch/copy/a/0.log", "backup.tgz/a/0.log"),
+            ("scratch/copy2/0.log", "scratch/copy2/0.log"),
         ] {
             assert_eq!(copy.name_of(Path::new(file)).as_os_str(), name);
         }
