@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use kraftd_core::image::{FoundPartition, Image, TopicRef};
 use kraftd_core::types::PartitionId;
-
-use crate::json_stream::Json;
 use kraftd_core::types::format::{EXAMPLES_MAX, examples};
 use smallvec::SmallVec;
+
+use crate::json_stream::Json;
 
 /// The length of lists, unless all entries are requested.
 pub(crate) const LISTED_MAX: usize = 100;
