@@ -347,6 +347,17 @@ fn unknown_command_names_the_alternative_unless_it_is_a_file() {
 }
 
 #[test]
+fn malformed_override_not_repeated() {
+    for command in ["", "start", "check-config", "observe", "move --config"] {
+        let line = format!("{command} x.properties --override ssl.key.password:hunter2");
+        let ended = output(&Vec::from_iter(line.split_whitespace()));
+
+        ended.assert(2, "invalid value for '--override ");
+        assert!(!ended.err.contains("hunter2"), "{ended:?}");
+    }
+}
+
+#[test]
 fn directory_of_another_topic_rejected() {
     let node = Node::lived("dynamic-stopped");
     let partition = node.path("__cluster_metadata-0");

@@ -1,5 +1,6 @@
 //! Arguments that several commands share, and the messages for a wrong command line.
 
+use std::error::Error;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -76,15 +77,27 @@ const STORAGE_COMMANDS: [&str; 5] = [
 const NO_DAEMON: &str = "-daemon is not supported, kraftd stays in the foreground: use a service \
                          manager, or `nohup kraftd FILE >kraftd.log 2>&1 &`";
 
+/// The message for a malformed `--override`. clap's would repeat the argument, which can hold a
+/// password.
+fn invalid_override(error: &clap::Error) -> Option<String> {
+    let option = error.get(clap::error::ContextKind::InvalidArg)?.to_string();
+    let cause = error.source()?;
+    option
+        .starts_with("--override ")
+        .then(|| format!("invalid value for '{option}': {cause}"))
+}
+
 /// Prints help, or the error in the command line.
 pub(super) fn usage(error: &clap::Error, all: &clap::Command) -> ExitCode {
     let word = std::env::args_os()
         .nth(1)
         .map(|it| it.to_string_lossy().into_owned());
     let is_daemon = std::env::args_os().any(|it| it == "-daemon" || it == "--daemon");
-    let advice = match is_daemon {
-        true => Some(NO_DAEMON.to_owned()),
-        false => word.as_deref().and_then(|it| unknown_command(it, all)),
+    let advice = if is_daemon {
+        Some(NO_DAEMON.to_owned())
+    } else {
+        let unknown = word.as_deref().and_then(|it| unknown_command(it, all));
+        unknown.or_else(|| invalid_override(error))
     };
     match advice.filter(|_| error.use_stderr()) {
         Some(sentence) => report::note(&sentence),
