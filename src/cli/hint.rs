@@ -8,7 +8,7 @@ use crate::observer::metadata::tree::distance;
 
 /// Words that a Kafka operator may try, and what does that job. A tool of Kafka is listed without
 /// `kafka-` and `.sh`.
-const ALTERNATIVES: [(&[&str], &str); 15] = [
+const ALTERNATIVES: [(&[&str], &str); 16] = [
     (
         &["restore", "import"],
         "`kraftd recover BACKUP --to NEW_DIR` restores a backup",
@@ -25,6 +25,11 @@ const ALTERNATIVES: [(&[&str], &str); 15] = [
         &["configs", "config"],
         "kafka-configs.sh changes dynamic configs, `kraftd state SOURCE configs` lists them, and \
          `kraftd check-config FILE` checks a server.properties",
+    ),
+    (
+        &["validate", "verify"],
+        "`kraftd check-config FILE` checks a server.properties, and `kraftd fsck DIR` a log \
+         directory",
     ),
     (
         &["acls", "acl"],
@@ -83,7 +88,11 @@ pub(super) fn unknown_command(word: &str, all: &clap::Command) -> Option<String>
         return None;
     }
     if let Some(alternative) = alternative(word) {
-        return Some(format!("'{word}' is not a command: {alternative}"));
+        let mut hint = format!("'{word}' is not a command: {alternative}");
+        if alternative.contains("SOURCE") {
+            hint += ". SOURCE is a log directory, a backup, or --bootstrap-controller HOST:PORT";
+        }
+        return Some(hint);
     }
     // A mistyped path is better explained by the error of reading it.
     if word.contains(['/', '.']) {
