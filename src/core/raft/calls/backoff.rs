@@ -69,7 +69,7 @@ impl Calls {
     ) {
         let mut backoff_ms = config.retry_backoff_ms;
         if config.only_observes() {
-            // A backoff of 0 would never double.
+            // An observer doubles its backoff after each failure, so it must start above 0.
             let range = cause.observer_backoffs_ms();
             let first_ms = backoff_ms.max(*range.start()).max(1);
             backoff_ms = self.double_observer_backoff_ms(peer, first_ms, *range.end());

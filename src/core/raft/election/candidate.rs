@@ -135,8 +135,8 @@ impl Raft {
             return self.give_up_fast_election(step);
         }
 
-        // An expired timeout makes the next role draw a new one. Otherwise the next election could
-        // begin at once.
+        // The next role inherits this election timeout unless it has expired. Expire it, so that
+        // the role draws a new one: what is left of this one could end at once.
         prospective.deadline = step.now.instant;
 
         let leader = prospective.leader;

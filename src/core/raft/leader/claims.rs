@@ -16,7 +16,7 @@ use crate::types::{Instant, NodeId, ReplicaKey, Uuid};
 /// If the directory id in the fetches of one node id changes twice within this time, two processes
 /// use that id. It is twice the longest time between the fetches of a replica. Safety does not
 /// depend on it.
-const ALTERNATION_MS: u64 = 1_000;
+const SHARED_ID_WINDOW_MS: u64 = 1_000;
 
 /// The leader warns if a voter's address has not confirmed a directory id within this time.
 const CONFIRMATION_WARNING_MS: u64 = 2_000;
@@ -71,8 +71,8 @@ impl StaticVoterClaim {
     /// the controller at the voter's address must confirm again that it is its own.
     pub(super) fn on_fetch(&mut self, directory: Uuid, now: Instant) {
         if directory != self.directory {
-            if self.previous_directory.is_some() && now.since(self.since) < ALTERNATION_MS {
-                self.shared_until = now.plus_ms(ALTERNATION_MS);
+            if self.previous_directory.is_some() && now.since(self.since) < SHARED_ID_WINDOW_MS {
+                self.shared_until = now.plus_ms(SHARED_ID_WINDOW_MS);
             }
             self.previous_directory = Some(self.directory);
             self.directory = directory;

@@ -465,7 +465,7 @@ impl LeaderContext<'_> {
             && self
                 .state
                 .voter_changes
-                .warned_of_replacement
+                .warned_of_new_directory
                 .insert(observer.id)
         {
             let [remove, add] = replace_voter_commands(&format!("{host}:{port}"), None, voter.key);

@@ -20,7 +20,7 @@ pub(in crate::raft) struct VoterChanges {
     /// The voters whose new endpoint has not responded to the leader yet.
     pub(super) endpoint_checks: BTreeMap<NodeId, EndpointCheck>,
     /// The voters about which the leader has warned that their id fetches from another directory.
-    pub(super) warned_of_replacement: BTreeSet<NodeId>,
+    pub(super) warned_of_new_directory: BTreeSet<NodeId>,
 }
 
 /// The leader's check of the new endpoint in an UpdateRaftVoter request.

@@ -319,7 +319,7 @@ impl SickBrokerSafeguard {
     }
 
     /// Queues one round of log end offset queries to the brokers, schedules the next round, and
-    /// forgets expired ISR refusals and past quarantines.
+    /// forgets old quarantines, and since when a leader has not been allowed to shrink its ISRs.
     fn start_log_query_round(
         &mut self,
         view: &View<'_>,
