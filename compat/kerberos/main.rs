@@ -119,7 +119,8 @@ fn java_client_logs_in_with_the_name_that_the_rules_give() {
     assert_eq!(log_in_with_java(&mechanisms(rule), AL).unwrap(), "AL_HOST1");
     let rule = "sasl.kerberos.principal.to.local.rules=RULE:[1:$1]";
     let error = log_in_with_java(&mechanisms(rule), AL).unwrap_err();
-    assert!(error.reason.starts_with("no rule of"), "{}", error.reason);
+    let reason = error.reason.to_string();
+    assert!(reason.starts_with("no rule of"), "{reason}");
 }
 
 /// Kafka's server gave the same client the name `al`, too.
