@@ -336,7 +336,9 @@ FUZZ_FLAGS := --cfg fuzzing -Cpasses=sancov-module \
 .PHONY: fuzz
 fuzz: cargo ## libFuzzer on one parser, with seeds from fixtures/ (T=certificates SECS=60); needs a C++ compiler
 	@mkdir -p target/fuzz
-	@printf '#!/bin/sh\nexec "$$@" $(FUZZ_FLAGS)\n' >target/fuzz/rustc && chmod +x target/fuzz/rustc
+	@# A build script is not linked with libFuzzer, so it must not get these flags.
+	@printf '%s\n' '#!/bin/sh' 'case "$$3" in build_script_*) exec "$$@";; esac' \
+	  'exec "$$@" $(FUZZ_FLAGS)' >target/fuzz/rustc && chmod +x target/fuzz/rustc
 	RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/target/fuzz/rustc cargo build --example fuzz --features fuzz
 	cp -f target/debug/examples/fuzz target/fuzz/fuzzer
 	name=$(or $(T),certificates); FUZZ=$$name CORPUS=target/fuzz/$$name target/fuzz/fuzzer target/fuzz/$$name \
