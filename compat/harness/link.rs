@@ -3,9 +3,9 @@
 use std::io::{self, Write};
 use std::net::TcpStream;
 use std::sync::Mutex;
-use std::thread;
 use std::time::{Duration, Instant};
 
+use super::process::hold;
 use super::timeout::now;
 
 /// Bytes that arrive together on a link with a rate limit.
@@ -38,11 +38,6 @@ impl Link {
         *busy_until = now.max(*busy_until) + Duration::from_secs(bytes as u64) / rate;
         *busy_until - now
     }
-}
-
-#[expect(clippy::disallowed_methods, reason = "the delay is the fault")]
-pub(crate) fn hold(time: Duration) {
-    thread::sleep(time);
 }
 
 /// Writes the bytes at the rate of the slowest of the links that they cross, which may change.

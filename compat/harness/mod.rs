@@ -43,12 +43,11 @@ pub(crate) use java::{
     tool_script,
 };
 pub(crate) use kind::{CLUSTER_ID, Kind, Release, SHUTDOWN_GRANTED, kraftd};
-pub(crate) use link::hold;
 pub(crate) use machine::Machine;
 pub(crate) use network::Network;
 pub(crate) use platform::Platform;
 pub(crate) use ports::free_port;
-pub(crate) use process::{Ended, Server, run};
+pub(crate) use process::{Ended, Server, hold, run};
 pub(crate) use scenes::{Report, Scenes, load_average};
 pub(crate) use timeout::{Timeout, now};
 pub(crate) use wait::{until, until_connects, until_ok, within};

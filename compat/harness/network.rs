@@ -16,8 +16,9 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
 use std::{fs, thread};
 
-use super::link::{Link, hold, transmit};
+use super::link::{Link, transmit};
 use super::ports::free_port;
+use super::process::hold;
 
 /// A node id, or [`OUTSIDE`].
 pub(crate) type Party = i32;

@@ -305,6 +305,7 @@ fn outcome(task: &Task) -> Outcome {
         Task::Disks { .. } => Outcome::Disks(Ok(Vec::new())),
         Task::Describe(_) => Outcome::Described(Ok(Description::default())),
         Task::Connect => Outcome::Connected(Err(Reason::Other(String::new()))),
+        Task::TimeResponse => Outcome::ResponseMs(Ok(1)),
         Task::Visit(probes) | Task::CatchUp(probes) => Outcome::Ends(ends(probes)),
         Task::Groups(probes) => Outcome::Groups(Ok(vec![None; probes.len()])),
         Task::Stability(probes) => Outcome::Stability(Box::new(Stability {

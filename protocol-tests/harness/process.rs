@@ -22,6 +22,11 @@ pub(crate) const WAIT_MAX: Duration = Duration::from_secs(90);
 /// Lines shown of each process when a test fails.
 const LINES_SHOWN: usize = 40;
 
+#[expect(clippy::disallowed_methods, reason = "the delay is the fault")]
+pub(crate) fn hold(time: Duration) {
+    thread::sleep(time);
+}
+
 /// Repeats `find` until it has a result; `None` if it has none within the limit. The pauses grow
 /// with the wait.
 pub(crate) fn poll<T>(limit: Duration, find: impl FnMut() -> Option<T>) -> Option<T> {

@@ -7,13 +7,19 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::process::Stdio;
 
 use anstream::adapter::strip_str;
+use kafka_protocol::messages::CreateTopicsRequest;
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::protocol::StrBytes;
 use rustix::fs::{Mode, OFlags};
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{Winsize, tcsetwinsize};
 
+use crate::harness::controller::Kraftd;
 use crate::harness::fixture::fixtures;
+use crate::harness::node::HOST;
 use crate::harness::program::{kraftd, output};
+use crate::harness::requests::{heartbeat, registration};
 
 const COLUMNS: u16 = 80;
 
@@ -110,6 +116,52 @@ fn tables_fit() {
     for words in commands {
         assert_fits(words);
     }
+}
+
+fn topic(name: &'static str, replicas: i16, min_isr: &'static str) -> CreatableTopic {
+    let config = CreatableTopicConfig::default()
+        .with_name("min.insync.replicas".into())
+        .with_value(Some(min_isr.into()));
+    CreatableTopic::default()
+        .with_name(StrBytes::from(name).into())
+        .with_num_partitions(12)
+        .with_replication_factor(replicas)
+        .with_configs(vec![config])
+}
+
+#[test]
+fn outage_of_a_broker_takes_at_most_ten_lines() {
+    let controller = Kraftd::start(&["broker.session.timeout.ms=600000"]);
+    let [_, victim] = [1001, 1002].map(|id| {
+        let beat = heartbeat(id, controller.call(4, &registration(id)).broker_epoch);
+        assert!(!controller.call(1, &beat).is_fenced);
+        beat
+    });
+    let topics = vec![
+        topic("clicks", 1, "1"),
+        topic("payments", 2, "2"),
+        topic("logs", 2, "1"),
+    ];
+    controller.call(7, &CreateTopicsRequest::default().with_topics(topics));
+    controller.call(1, &victim.with_want_fence(true));
+
+    let address = format!("--bootstrap-controller={HOST}:{}", controller.node.port);
+    let text = in_terminal(&["status", &address]);
+
+    let mut lines = text
+        .lines()
+        .skip_while(|line| !line.contains("Critical: broker 1002"));
+    let headline = lines.next().expect(&text);
+    let details = Vec::from_iter(lines.take_while(|line| line.starts_with("  ")));
+    let entry = format!("{headline} {}", details.concat());
+    for part in ["offline", "acks=all", "under-replicated", "start"] {
+        assert!(entry.contains(part), "{text}");
+    }
+    assert!(details.len() < 10, "{text}");
+    assert!(
+        details.iter().all(|line| line.len() <= COLUMNS.into()),
+        "{text}"
+    );
 }
 
 #[test]

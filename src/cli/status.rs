@@ -20,6 +20,7 @@ kraftd status --json: the document of /api/v1/status; times are ISO-8601
   findings               the worst first
     check, severity      the rule; critical, degraded, unknown or advice
     since, sinceExact    when it began; if not exact, it may have begun earlier
+    absentSince          null, unless a running node keeps a finding that comes and goes
     text, effects        the cause, and {state, count, text} of its partitions
     advice, commands     what to do
     actions              the same as names, such as start-broker

@@ -5,12 +5,9 @@ use kraftd_diagnosis::facts::needs::Need;
 use kraftd_diagnosis::remedies::explain::Explanation;
 use kraftd_diagnosis::remedies::{Bootstrap, Connection, Shared};
 use kraftd_diagnosis::stop::survival;
-use kraftd_diagnosis::{BORDER, Check, Finding, Scope, Severity, Subject, Verdict};
+use kraftd_diagnosis::{Check, Effect, Entry, Finding, Scope, Severity, Subject, Verdict};
 
 use super::terminal::Text;
-
-const COLUMNS: usize = 79;
-const SEE_ALL: &str = "; --all says why.";
 
 /// The answers of a healthy cluster to frequent questions that no advice answers.
 fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
@@ -79,11 +76,8 @@ fn is_prominent(finding: &&Finding) -> bool {
 impl Report<'_> {
     fn answer(&mut self) {
         let (verdict, subject) = (self.verdict, self.subject);
-        for finding in verdict.problems() {
-            let title = format!("{}:", finding.severity.title());
-            let text = format!("{} [{}]", headline(finding, subject), finding.check);
-            self.out.titled(finding.severity, &title, &text);
-            self.details(finding, 2);
+        for entry in verdict.entries() {
+            self.entry(&entry);
         }
         match verdict.severity() {
             Severity::Healthy => self.out.titled(
@@ -124,26 +118,72 @@ impl Report<'_> {
         }
     }
 
-    /// A healthy answer says what it is about, and is short.
-    fn coverage(&mut self) {
-        let (verdict, out) = (self.verdict, &mut self.out);
-        let lists_all = self.subject.is_some_and(|subject| subject.lists_all);
-        let is_of_topic = self
-            .subject
-            .is_some_and(|own| matches!(own.scope, Scope::Topic(_)));
-        let is_calm = verdict.severity() == Severity::Healthy;
-        let checked = verdict.checked_line().filter(|_| is_calm || is_of_topic);
-        checked.iter().for_each(|line| out.prose(0, line));
-        if verdict.severity() == Severity::Healthy && !lists_all {
-            let line = verdict.unchecked_line(COLUMNS - SEE_ALL.len());
-            line.iter()
-                .for_each(|line| out.prose(0, &format!("{line}{SEE_ALL}")));
-        } else {
-            for what in verdict.gaps() {
-                out.titled(Severity::Advice, "Not checked:", &format!("{what}."));
-            }
+    fn lists_all(&self) -> bool {
+        self.subject.is_some_and(|subject| subject.lists_all)
+    }
+
+    /// What clients notice, what else is known of the node, and what to do.
+    fn entry(&mut self, entry: &Entry<'_>) {
+        let lead = entry.lead();
+        let title = format!("{}:", entry.severity().title());
+        let text = format!("{} [{}]", headline(lead, self.subject), lead.check);
+        self.out.titled(entry.severity(), &title, &text);
+
+        for (_, effect) in entry.effects() {
+            self.effect(effect, 2);
         }
-        checked.iter().for_each(|_| out.prose(0, BORDER));
+        for other in entry.others() {
+            self.out
+                .prose(2, &format!("{} [{}]", other.text, other.check));
+        }
+
+        if self.lists_all() {
+            for finding in entry.findings() {
+                self.fix(finding, 2);
+            }
+            return;
+        }
+        for finding in entry.advisers() {
+            self.fix(finding, 2);
+        }
+        for warning in entry.warnings() {
+            self.out.prose(2, warning);
+        }
+    }
+
+    /// A healthy answer says what it is about. So does the answer about a topic, whose owner asks
+    /// why an application fails.
+    fn coverage(&mut self) {
+        let verdict = self.verdict;
+        let scope = self.subject.map(|subject| subject.scope);
+        let says_extent =
+            verdict.severity() == Severity::Healthy || matches!(scope, Some(Scope::Topic(_)));
+
+        match verdict.checked_line() {
+            Some(line) if says_extent => {
+                self.out.prose(0, &line);
+                self.skipped_checks();
+                self.out.prose(0, verdict.not_covered_line());
+            }
+            _ => self.skipped_checks(),
+        }
+    }
+
+    fn skipped_checks(&mut self) {
+        let verdict = self.verdict;
+        let Some(line) = verdict.skipped_line() else {
+            return;
+        };
+        if !self.lists_all() {
+            return self.out.prose(0, &format!("{line}; --all lists them."));
+        }
+
+        self.out
+            .prose(0, &format!("{line}: {}.", list(verdict.unchecked())));
+        for facts in verdict.gaps() {
+            self.out
+                .titled(Severity::Advice, "Not checked:", &format!("{facts}."));
+        }
     }
 
     fn explanations(&mut self) {
@@ -205,25 +245,38 @@ impl Report<'_> {
     }
 
     fn details(&mut self, finding: &Finding, indent: usize) {
-        let lists_all = self.subject.is_some_and(|subject| subject.lists_all);
-        let (out, is_cut) = (&mut self.out, |names| lists_all && names > EXAMPLES_MAX);
         for effect in &finding.effects {
-            out.prose(indent, &effect.text);
-            if is_cut(effect.partitions.count) {
-                out.prose(
-                    indent + 2,
-                    &format!("All: {}", list(effect.partitions.names())),
-                );
-            }
+            self.effect(effect, indent);
         }
-        if is_cut(finding.partitions.len()) {
-            out.prose(indent, &format!("All: {}", list(&finding.partitions)));
-        } else if !finding.is_problem() && is_cut(finding.topics.len()) {
-            out.prose(indent, &format!("Topics: {}", list(&finding.topics)));
+        self.fix(finding, indent);
+    }
+
+    /// Whether the user wants a whole list, of which a sentence has only examples.
+    fn completes(&self, names: usize) -> bool {
+        self.lists_all() && names > EXAMPLES_MAX
+    }
+
+    fn effect(&mut self, effect: &Effect, indent: usize) {
+        self.out.prose(indent, &effect.text);
+        if self.completes(effect.partitions.count) {
+            let names = list(effect.partitions.names());
+            self.out.prose(indent + 2, &format!("All: {names}"));
         }
-        out.prose(indent, &finding.advice);
+    }
+
+    /// The advice and its commands, after the whole list of what they concern.
+    fn fix(&mut self, finding: &Finding, indent: usize) {
+        if self.completes(finding.partitions.len()) {
+            self.out
+                .prose(indent, &format!("All: {}", list(&finding.partitions)));
+        } else if !finding.is_problem() && self.completes(finding.topics.len()) {
+            self.out
+                .prose(indent, &format!("Topics: {}", list(&finding.topics)));
+        }
+
+        self.out.prose(indent, &finding.advice);
         for command in finding.commands(self.bootstrap) {
-            out.command(indent + 2, &command);
+            self.out.command(indent + 2, &command);
         }
     }
 }

@@ -41,6 +41,19 @@ pub struct FailedCall {
     pub address: String,
     /// The peer's certificate has expired.
     pub is_expired: bool,
+    /// `None` if the peer has responded, or has closed the connection.
+    pub symptom: Option<PortSymptom>,
+}
+
+/// What a failed call shows of the process behind a port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PortSymptom {
+    /// The port refuses connections, so no process listens there.
+    Refuses,
+    /// The port accepts connections, but no response arrives in time.
+    Silent,
+    /// The connection times out, or the host is unknown or has no route.
+    Unreachable,
 }
 
 /// The steps of a call, in their order.
@@ -56,6 +69,13 @@ pub enum CallStep {
 }
 
 impl Reason {
+    pub const fn symptom(&self) -> Option<PortSymptom> {
+        match self {
+            Self::Failed(call) => call.symptom,
+            _ => None,
+        }
+    }
+
     /// Whether the node has refused the login or a request. Only a person can change that.
     pub const fn is_refusal(&self) -> bool {
         matches!(

@@ -4,8 +4,11 @@ use super::facts::needs::{Gap, Need};
 use super::facts::subject::Subject;
 
 /// kraftd observes the quorum, the brokers and the replicas. It is no client of an application.
-pub const BORDER: &str =
-    "Not covered: applications' logins, ACLs, quotas, consumer offsets and messages.";
+const NOT_COVERED: &str =
+    "Not covered: clients' credentials, ACLs, quotas, consumer offsets and messages.";
+/// Only the metadata log has the history.
+const NOT_COVERED_WITHOUT_LOG: &str = "Not covered: clients' credentials, ACLs, quotas, consumer \
+    offsets and messages; with broker access only, also recent changes.";
 
 /// Each word with the facts behind it.
 const AREAS: [(&str, &[Need]); 6] = [
@@ -19,26 +22,22 @@ const AREAS: [(&str, &[Need]); 6] = [
 
 pub(super) struct Coverage {
     pub(super) checked: Vec<&'static str>,
-    /// First the facts that a further right would bring, then those of the areas.
-    pub(super) missing: Vec<Need>,
+    pub(super) not_covered: &'static str,
 }
 
 impl Coverage {
     pub(super) fn of(subject: &Subject<'_>, gaps: &[Gap]) -> Self {
-        let is_known = |need: &Need| gaps.iter().all(|gap| gap.need != *need);
+        let source = &subject.facts.source;
+        let is_known =
+            |need: &Need| source.has_metadata() && gaps.iter().all(|gap| gap.need != *need);
         let areas = AREAS.iter().filter(|(_, needs)| needs.iter().all(is_known));
-        let mut missing = Vec::from_iter(Need::ALL.iter().copied().filter(|need| !is_known(need)));
-        missing.sort_by_key(|need| {
-            let mut own = gaps.iter().filter(|gap| gap.need == *need);
-            let is_of_area = AREAS.iter().any(|(_, needs)| needs.contains(need));
-            (!own.any(|gap| gap.reason.is_refusal()), !is_of_area)
-        });
+
         Self {
-            checked: match subject.facts.source.has_metadata() {
-                true => areas.map(|(word, _)| *word).collect(),
-                false => Vec::new(),
+            checked: areas.map(|(word, _)| *word).collect(),
+            not_covered: match source.broker_view() {
+                Some(_) => NOT_COVERED_WITHOUT_LOG,
+                None => NOT_COVERED,
             },
-            missing,
         }
     }
 }

@@ -18,6 +18,7 @@ use super::facts::subject::Subject;
 use super::facts::survey::Scope;
 use super::finding::{Finding, Severity};
 use super::protections::mode::JavaMode;
+use super::recurrence;
 use super::remedies::explain::explain_topic;
 use super::verdict::Verdict;
 
@@ -40,6 +41,7 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
     // The changes that an observer sees at the brokers lack their causes.
     let has_log = !subject.lacks(Need::Log);
     findings.retain(|found| has_log || !found.check.needs().contains(&Need::History));
+    recurrence::add_absent(subject, &mut findings);
     findings.sort_by_key(rank);
     let accepted = findings
         .extract_if(.., |found| acceptance.covers(found, subject.now))
@@ -94,19 +96,25 @@ fn rank(finding: &Finding) -> impl Ord + use<> {
 }
 
 fn summarize(subject: &Subject<'_>, verdict: &mut Verdict) {
-    if let Some(first) = verdict.findings.first().filter(|first| first.is_problem()) {
-        verdict.severity = first.severity;
-        verdict.title = match first.check {
+    if let Some(entry) = verdict.entries().first() {
+        let severity = entry.severity();
+        let cause = entry.advisers()[0];
+        let title = match cause.check {
             Check::NoLeader => "No leader",
-            _ => first.severity.title(),
+            _ => severity.title(),
         };
-        verdict.summary = match first.effects.first() {
-            Some(effect) => format!("{} {}", first.text, effect.text),
-            None => first.text.clone(),
+        let summary = match cause.effects.first() {
+            Some(effect) => format!("{} {}", cause.text, effect.text),
+            None => cause.text.clone(),
         };
-        verdict.headline.clone_from(&verdict.summary);
+
+        verdict.severity = severity;
+        verdict.title = title;
+        verdict.headline.clone_from(&summary);
+        verdict.summary = summary;
         return;
     }
+
     verdict.summary = match subject.scope {
         _ if verdict.accepted.iter().any(Finding::is_problem) => {
             format!("Only accepted problems remain. {}", verdict.overview)
@@ -147,8 +155,8 @@ fn overview(subject: &Subject<'_>) -> String {
     }
     let known = match leader {
         _ if facts.source.obstacle.is_none() => {
-            "Brokers and partitions are unknown: only a leader serves the metadata. `kraftd status \
-             DIR` shows the last state in the directory of a node"
+            "Brokers and partitions are unknown: only a leader serves the metadata. The directory \
+             of a node has the last state, as in `kraftd status DIR`"
                 .to_owned()
         }
         Some(leader) => leader,

@@ -47,6 +47,8 @@ pub struct Finding {
     pub check: Check,
     pub severity: Severity,
     pub since: Option<Since>,
+    /// Set if the problem is absent at the moment, but counts because it keeps returning.
+    pub absent_since: Option<Timestamp>,
     /// Starts with an ordinary word, and contains no age.
     pub text: String,
     /// Whether `text` ends with the time of `since`, if that is known.
@@ -55,6 +57,8 @@ pub struct Finding {
     pub effects: Vec<Effect>,
     /// What to do.
     pub advice: String,
+    /// The sentence of `advice` that guards data, whichever finding says to start the node.
+    pub warning: Option<&'static str>,
     pub remedies: Vec<Remedy>,
     /// What it concerns. The topics are only the first ones, unless all were requested.
     pub brokers: Vec<i32>,
@@ -84,6 +88,8 @@ impl Finding {
             check,
             severity,
             since: None,
+            absent_since: None,
+            warning: None,
             text: text.into(),
             ends_with_since: false,
             effects: Vec::new(),
@@ -119,6 +125,15 @@ impl Finding {
     pub fn closing_time(&self) -> Option<Timestamp> {
         let since = self.since?;
         self.ends_with_since.then_some(since.time)
+    }
+
+    /// The id of the only broker or controller that it concerns. Both share one range of ids.
+    pub fn node(&self) -> Option<i32> {
+        match self.brokers[..] {
+            [id] => Some(id),
+            [] => self.controller,
+            _ => None,
+        }
     }
 
     /// Whether it counts for the verdict.

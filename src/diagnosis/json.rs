@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use kraftd_core::types::time::iso_time;
 use serde_json::{Value, json};
 
-use super::coverage::BORDER;
 use super::facts::condition::Condition;
 use super::facts::counts::Counts;
 use super::facts::listed::{Listed, names};
@@ -81,7 +80,7 @@ pub fn document<'a>(
         "accepted": Value::from_iter(verdict.accepted.iter().map(accepted)),
         "mode": verdict.mode.as_ref().map(ToString::to_string),
         "checked": verdict.coverage.checked,
-        "notCovered": BORDER,
+        "notCovered": verdict.not_covered_line(),
         "unchecked": verdict.gaps,
         "uncheckedChecks": Value::from_iter(verdict.unchecked.iter().map(|check| check.name())),
     });
@@ -123,6 +122,7 @@ fn finding<'a>(finding: &'a Finding, at: Bootstrap<'a>) -> Json<'a> {
         "severity": finding.severity.key(),
         "since": time(finding.since),
         "sinceExact": finding.since.map(|it| it.is_exact),
+        "absentSince": finding.absent_since.map(iso_time),
         "text": finding.text,
         "effects": Value::from_iter(effects),
         "advice": finding.advice,

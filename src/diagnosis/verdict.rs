@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use kraftd_core::types::format::{count, list};
+use kraftd_core::types::format::{count, form, list};
 
 use super::checks::table::Check;
 use super::coverage::Coverage;
+use super::entry::{self, Entry};
 use super::facts::condition::Condition;
 use super::facts::listed::Listed;
 use super::finding::{Finding, Severity};
@@ -58,16 +59,19 @@ impl Verdict {
             .then(|| format!("Checked: {}.", list(words)))
     }
 
-    /// The first missing facts that fit into so many characters, without a full stop.
-    pub fn unchecked_line(&self, chars_max: usize) -> Option<String> {
-        let titles = Vec::from_iter(self.coverage.missing.iter().map(|need| need.title()));
-        let lines = (1..=titles.len()).map(|shown| match titles.len() - shown {
-            0 => format!("Not checked: {}", list(&titles)),
-            rest => format!("Not checked: {} and {rest} more", list(&titles[..shown])),
-        });
-        let mut lines = lines.filter(|_| !self.gaps.is_empty());
-        let first = lines.next()?;
-        Some(lines.rfind(|line| line.len() <= chars_max).unwrap_or(first))
+    /// What kraftd never looks at, or cannot see from this source.
+    pub const fn not_covered_line(&self) -> &'static str {
+        self.coverage.not_covered
+    }
+
+    /// `3 checks were skipped`. `None` if none was, or if a finding says what is unknown.
+    pub fn skipped_line(&self) -> Option<String> {
+        if self.gaps.is_empty() {
+            return None;
+        }
+        let total = self.unchecked.len();
+        let verb = form(total, "was", "were");
+        Some(format!("{} {verb} skipped", count(total, "check")))
     }
 
     /// What works.
@@ -131,6 +135,11 @@ impl Verdict {
     /// The advice about messages that may be lost.
     pub fn losses(&self) -> impl Iterator<Item = &Finding> {
         self.findings.iter().filter(|found| found.check.is_loss())
+    }
+
+    /// The problems, with those of one node together.
+    pub fn entries(&self) -> Vec<Entry<'_>> {
+        entry::group(self.problems())
     }
 
     /// The findings that are not only advice.

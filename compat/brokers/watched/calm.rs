@@ -11,7 +11,8 @@ use super::watcher::{BROKERS, DISK_BYTES, Judge, VICTIM, WITNESS, Watched};
 use crate::brokers::outages::{burners, last};
 use crate::harness::{finding, http_get, kraftd, mentions, run};
 
-const ALARMS: [&str; 9] = [
+const ALARMS: [&str; 10] = [
+    "broker-unresponsive",
     "broker-slow",
     "rack-distant",
     "broker-cut-off",
@@ -57,6 +58,13 @@ fn without_alarm(cluster: &mut Watched, steps: impl FnOnce(&mut Watched)) -> Str
             .flat_map(|one| ALARMS.map(|name| (one, name)))
         {
             assert_eq!(finding(status, check), None);
+        }
+        for status in &answers {
+            let mut findings = status["findings"].as_array().into_iter().flatten();
+            assert_eq!(
+                findings.find(|found| found["absentSince"].is_string()),
+                None
+            );
         }
         answers.retain(super::watcher::is_measured);
         answers.len()

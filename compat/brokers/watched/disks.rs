@@ -155,6 +155,23 @@ pub(super) fn full_disk_and_plan(cluster: &mut Watched) -> String {
 }
 
 /// Another program fills the volume beside an idle topic.
+/// A writer fills 1 % of the disk each second. Both judges warn far below the level of 90 %.
+pub(super) fn fast_growth(cluster: &mut Watched) -> String {
+    cluster.until_empty();
+    cluster.create("fast", "101", &[]);
+    let writer = cluster.fill("fast", DISK_BYTES * 3 / 4 / 10_070, 100);
+
+    let levels = [Judge::Command, Judge::Node].map(|judge| {
+        let found = cluster.until_finding(judge, "disk-filling");
+        assert_eq!(found["severity"], "critical");
+        100 - 100 * cluster.free_bytes(VICTIM) / DISK_BYTES
+    });
+
+    drop(writer);
+    cluster.job("delete", &["fast"]);
+    format!("named by the command and the node at {levels:?} %")
+}
+
 pub(super) fn other_files(cluster: &mut Watched) -> String {
     fill_disk(cluster, ORDERS, "101", 25);
     let file = cluster.log_dir(VICTIM).join("application.log");

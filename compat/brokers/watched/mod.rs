@@ -27,12 +27,14 @@ const CALM: [Scene; 6] = [
     ("calm/retention", calm::retention),
     ("calm/starved", calm::starved),
 ];
-const CAUSES: [Scene; 5] = [
+const CAUSES: [Scene; 7] = [
     ("cause/stuck-follower", causes::stuck_follower),
     ("cause/cut-off", causes::cut_off),
     ("cause/refused-topic", causes::refused_topic),
     ("cause/removed-volume", causes::removed_volume),
     ("cause/authorizer", causes::authorizer),
+    ("cause/fast-growth", disks::fast_growth),
+    ("cause/pauses", outages::pauses),
 ];
 /// They leave consumer groups and a second disk behind, so they follow the other scenes.
 const CURES: [Scene; 3] = [

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use kafka_protocol::messages::{DescribeLogDirsRequest, InitProducerIdRequest};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::watcher::{Judge, TIMEOUT, VICTIM, Watched};
@@ -66,6 +67,45 @@ pub(super) fn name_hung_broker(cluster: &mut Watched) -> String {
     cluster.machine(VICTIM).heal();
     cluster.stop_writes();
     "named".to_owned()
+}
+
+/// The broker stands still for 6 s of every 8, as a JVM does that is short of heap.
+fn pause_repeatedly(cluster: &Watched, meanwhile: impl FnOnce()) {
+    let process = &cluster[VICTIM];
+    let (alive, gone) = channel::<()>();
+    thread::scope(|scope| {
+        scope.spawn(move || {
+            while gone.try_recv() != Err(TryRecvError::Disconnected) {
+                process.signal(Signal::STOP);
+                hold(Duration::from_secs(6));
+                process.signal(Signal::CONT);
+                hold(Duration::from_secs(2));
+            }
+        });
+        meanwhile();
+        drop(alive);
+    });
+}
+
+/// The finding ends with the first series of pauses, and outlasts the second one.
+pub(super) fn pauses(cluster: &mut Watched) -> String {
+    const CHECK: &str = "broker-unresponsive";
+    cluster.start_writes();
+    until_warm(cluster);
+
+    pause_repeatedly(cluster, || expect_blame(cluster, CHECK));
+    let end = now();
+    cluster.until_status(Judge::Node, |status| {
+        finding(status, CHECK).is_none_or(|found| found["absentSince"].is_string())
+    });
+    let cleared = end.elapsed();
+
+    pause_repeatedly(cluster, || expect_blame(cluster, CHECK));
+    cluster.until_status(Judge::Node, |status| {
+        finding(status, CHECK).is_some_and(|found| found["absentSince"].is_string())
+    });
+    cluster.stop_writes();
+    format!("absent {cleared:.0?} after the first pauses, and kept after the second")
 }
 
 pub(super) fn slow_broker(cluster: &mut Watched) -> String {

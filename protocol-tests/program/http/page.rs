@@ -48,7 +48,7 @@ fn incident_has_the_sentences_of_status_and_leads_to_the_broker() {
         shows(
             &client,
             query,
-            &["Start broker 7 (", history, "History starts at "],
+            &["broker 7 (", history, "History starts at "],
         );
     }
     let row = " UTC, after broker 7 stopped responding–7 down";

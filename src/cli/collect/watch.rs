@@ -68,7 +68,7 @@ pub(in crate::cli) struct Extent<'a> {
     pub(in crate::cli) log_ends: bool,
     pub(in crate::cli) disks: bool,
     pub(in crate::cli) settings: bool,
-    /// Whether clients can connect to each broker.
+    /// Whether clients can connect to each broker, and how long it takes to respond.
     pub(in crate::cli) entrances: bool,
     /// The only topic that interests the user.
     pub(in crate::cli) topic: Option<&'a str>,
@@ -90,6 +90,7 @@ impl Extent<'_> {
             reads_disks: self.disks,
             reads_log_ends: self.log_ends,
             reads_settings: self.settings,
+            times_responses: self.entrances,
             topic: self.topic.map(str::to_owned),
             ..Plan::default()
         }
@@ -156,7 +157,7 @@ impl Clock {
         if self.start.elapsed() > after && !self.is_announced.replace(true) {
             let limit = LIMIT.as_secs();
             report::note(&format!(
-                "a broker may be {state}; watching the replicas for about {limit} s"
+                "a broker may be {state}; watching for up to {limit} s"
             ));
         }
     }
@@ -176,7 +177,7 @@ impl Clock {
             if self.start.elapsed() > limit {
                 return running.meter.facts(present);
             }
-            self.announce(SECOND_LOOK, "slow or stuck");
+            self.announce(SECOND_LOOK, "slow, stuck or short of disk space");
         }
     }
 

@@ -1,6 +1,7 @@
 //! The rules that turn facts into findings, grouped by subject. `table` declares each check.
 
 pub mod agreement;
+mod broker_down;
 pub(super) mod causes;
 pub(super) mod cluster;
 pub(super) mod comparisons;

@@ -51,6 +51,7 @@ rules! {
     Safeguards Named |at, all| all.extend(super::rules::findings(at.subject));
     Upgrades Named |at, all| all.extend(super::upgrades::findings(at.subject));
     Outages Named |at, all| all.extend(super::outages::findings(at.subject));
+    Responses Selects |at, all| all.extend(super::outages::unresponsive::findings(at.subject));
     Conflicts Selects |at, all| all.extend(super::conflicts::findings(at.subject));
     Limits Selects |at, all| all.extend(super::limits::findings(at.subject));
     InForce Selects |at, all| all.extend(super::in_force::findings(at.subject));

@@ -21,6 +21,9 @@ pub enum Trait {
     Explains,
     /// The cause is inferred from the ISRs, so the finding comes last.
     Guess,
+    /// Many causes have this result. Beside a more specific finding about the same node, text and
+    /// page leave its advice out.
+    Symptom,
     /// Messages may be lost. Such advice stands above all other advice, in the order of the table.
     Loss,
     /// The advice can be to stop or to restart the brokers of the finding.
@@ -43,6 +46,7 @@ pub(crate) enum Rule {
     Safeguards,
     Upgrades,
     Outages,
+    Responses,
     Conflicts,
     Limits,
     InForce,
@@ -98,6 +102,8 @@ checks! {
         BrokerSick "broker-sick" Trouble [Leader Samples] +Restarts => KraftBrokerSick;
         /// Writes with `acks=all` wait for one follower.
         BrokerSlow "broker-slow" Outages [Delays] +Restarts => KraftBrokerSlow;
+        /// A broker has taken 2 s or more for a cheap request, and four times as long as its peers.
+        BrokerUnresponsive "broker-unresponsive" Responses [Responses];
         /// A fenced broker answers clients, so it runs, but does not reach the active controller.
         BrokerCutOff "broker-cut-off" Trouble [Settings] +Restarts => KraftBrokersFenced;
         /// Two attempts to use a broker at the listener of `--bootstrap-server` have failed. If no
@@ -123,7 +129,7 @@ checks! {
         CoordinatorFailed "coordinator-failed" Outages [Coordinators];
         /// An open transaction blocks consumers for longer than `transaction.max.timeout.ms`.
         TransactionHanging "transaction-hanging" Outages [Transactions];
-        /// A broker's disk is nearly full, or fills within hours.
+        /// A broker's disk is nearly full, or confirmed growth fills it within minutes or hours.
         DiskFilling "disk-filling" Outages [Disks] => KraftDiskFilling;
         /// Applications create new producers at a lasting high rate.
         ProducerFlood "producer-flood" Outages [History] => KraftProducerFlood;
@@ -136,9 +142,9 @@ checks! {
         /// A broker runs, but its replicas outside the ISR do not advance.
         ReplicaStuck "replica-stuck" Trouble [LogEnds] +Guess => KraftReplicaStuck;
         /// A broker is not fenced yet, but has fetched no metadata for 5 s.
-        BrokerSilent "broker-silent" Trouble [Metadata Leader];
+        BrokerSilent "broker-silent" Trouble [Metadata Leader] +Symptom;
         /// A broker has not fetched from the quorum's new leader yet; the verdict is Unknown.
-        BrokerUnconfirmed "broker-unconfirmed" Trouble [Metadata Leader];
+        BrokerUnconfirmed "broker-unconfirmed" Trouble [Metadata Leader] +Symptom;
         /// The shutdown guard delays the stop of a broker.
         ShutdownHeld "shutdown-held" Quorum [Leader] +Restarts;
         /// A kraftd controller keeps refusing the registration of a broker.
@@ -152,10 +158,10 @@ checks! {
         /// A broker has lost a log directory.
         DirectoryOffline "directory-offline" Trouble [Metadata] +Restarts;
         /// A broker runs, but has replicas outside the ISR.
-        ReplicaLagging "replica-lagging" Trouble [Metadata]
+        ReplicaLagging "replica-lagging" Trouble [Metadata] +Symptom
             +Guess => KraftPartitionsUnderReplicated;
         /// Several followers run, but none is in sync.
-        FollowersLagging "followers-lagging" Trouble [Metadata]
+        FollowersLagging "followers-lagging" Trouble [Metadata] +Symptom
             +Guess => KraftPartitionsUnderReplicated;
         /// All replicas of an offline partition run, but none may lead.
         NoCandidate "no-candidate" Trouble [Metadata] => KraftPartitionsOffline;
@@ -175,7 +181,7 @@ checks! {
         /// answers.
         PartialView "partial-view" Source [Metadata] => KraftViewIncomplete;
         /// A kraftd node is not ready.
-        NotReady "not-ready" Quorum [OwnViews] => KraftNodeNotReady;
+        NotReady "not-ready" Quorum [OwnViews] +Symptom => KraftNodeNotReady;
         /// A voter or a broker has committed records that the leader lacks.
         MetadataLost "metadata-lost" Quorum|Source [OwnViews];
         /// The certificate of a kraftd node expires soon, or has expired.
@@ -199,27 +205,27 @@ checks! {
         Recovering "recovering" Quorum [OwnViews];
         /// A voter has lacked records for 5 s, has never caught up with this leader, or runs kraftd
         /// and has not fetched since its start.
-        Lag "lag" Quorum [Leader] => KraftVoterOutOfSync;
+        Lag "lag" Quorum [Leader] +Symptom => KraftVoterOutOfSync;
         /// A voter or a listed address does not respond. If its port accepts connections, the
         /// process is at its `max.connections`, is overloaded, or hangs.
-        Unreachable "unreachable" Quorum|Source [Voters] => KraftVoterOutOfSync;
+        Unreachable "unreachable" Quorum|Source [Voters] +Symptom => KraftVoterOutOfSync;
         /// A node fetches, or responds elsewhere, but not at its recorded or advertised address.
         /// Behind a port-forward, it counts only if the other controllers do not reach the node
         /// either.
-        UnreachableEndpoint "unreachable-endpoint" Quorum [Voters];
+        UnreachableEndpoint "unreachable-endpoint" Quorum [Voters] +Symptom;
         /// No advertised address of a controller works from here, and the given one is not the
         /// leader's.
         OutOfReach "out-of-reach" Quorum [];
         /// The user lacks a permission that the answer needs.
         Denied "denied" Quorum|Source [];
         /// A kraftd voter has had no response from another running voter for 5 s.
-        BrokenLink "broken-link" Quorum [OwnViews];
+        BrokenLink "broken-link" Quorum [OwnViews] +Symptom;
         /// A listed address belongs to another cluster than the first one.
         OtherCluster "other-cluster" Quorum [Voters];
         /// A node has the id of a voter and another directory id, as after a disk replacement.
         OtherDirectory "other-directory" Quorum [Voters];
         /// A node has another leader or epoch than the leader.
-        OtherLeader "other-leader" Quorum [Voters];
+        OtherLeader "other-leader" Quorum [Voters] +Symptom;
         /// A node's list of voters differs from the quorum's.
         StaleVoterSet "stale-voter-set" Quorum [Voters];
     }
@@ -246,7 +252,7 @@ checks! {
         StrayPartitions "stray-partitions" Source [];
         /// Writes wait for the brokers of a distant rack.
         RackDistant "rack-distant" Outages [Delays];
-        /// At its present rate, a disk is full within 10 minutes.
+        /// At its present rate, a disk is full within 10 minutes, but the growth is not confirmed.
         DiskGrowing "disk-growing" Outages [Disks];
         /// A disk has reached `kraftd.disk.warn.percent`, but has time and space left.
         DiskHigh "disk-high" Outages [Disks] => KraftDiskFilling;

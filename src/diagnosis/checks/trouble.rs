@@ -2,20 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use kraftd_core::image::{BrokerPhase, Partition};
-use kraftd_core::node::Replica;
+use kraftd_core::image::Partition;
 use kraftd_core::types::NoteKind;
-use kraftd_core::types::format::{EXAMPLES_MAX, clock, count, form, list, number};
+use kraftd_core::types::format::{EXAMPLES_MAX, count, form, list, number};
 use kraftd_core::types::protection::Protection;
 use kraftd_core::types::shell::word;
 use kraftd_core::types::silence::BROKER_SILENT_MS;
-use kraftd_core::types::silence::STOP_EVIDENCE_MS;
 use kraftd_core::types::{NodeId, Timestamp};
 
 use super::causes::possible_causes;
 use super::sick;
 use super::table::Check;
-use super::{comparisons, cut_off, moves};
+use super::{broker_down, comparisons, cut_off, moves};
 use crate::facts::condition::Condition;
 use crate::facts::layout::THROTTLED;
 use crate::facts::listed::Listed;
@@ -23,9 +21,8 @@ use crate::facts::needs::Need;
 use crate::facts::progress;
 use crate::facts::subject::Subject;
 use crate::facts::survey::{Cause, Lists, Scope, Survey};
-use crate::facts::timeline::{BrokerEvent, Since};
+use crate::facts::timeline::Since;
 use crate::finding::{Effect, Finding, Severity};
-use crate::plan::check_drain;
 use crate::remedies::candidates::is_compared;
 use crate::remedies::explain::{earliest, shortage, would_erase};
 use crate::remedies::premise::Premise;
@@ -117,13 +114,13 @@ fn mention_election(
 const WAIT_ADVICE: &str = "The wait lasts up to a minute after the start of a broker, up to 5 \
     minutes while a broker loads its logs, or as long as kraftd.election.compare.ms says.";
 const REFILLED: &str = "A leader fills such a replica. An offline partition needs the old disk or \
-    `kraftd elect`: do not enable unclean elections, and see `kraftd status` without --topic.";
+    `kraftd elect`: do not enable unclean elections.";
 
 fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
     let mut offline = subject.partitions(&lists[Condition::Offline as usize]);
     let is_waiting = offline.all(|it| is_compared(subject, it));
     let (check, broker, what, advice) = match cause {
-        Cause::Down(id) => return broker_down(subject, id, lists),
+        Cause::Down(id) => return broker_down::finding(subject, id, lists),
         Cause::Directory(id) if subject.quorum().has_note(NodeId(id), NoteKind::NewDisk) => (
             Check::DirectoryOffline,
             Some(id),
@@ -287,135 +284,6 @@ fn blame_throttle(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
     }
 }
 
-/// Why a start may not bring the broker back, as a further sentence of the advice.
-fn obstacle(subject: &Subject<'_>, id: i32) -> Option<String> {
-    let (image, node) = (subject.image(), NodeId(id));
-    if subject.quorum().refused.contains(&node)
-        || subject.quorum().has_note(node, NoteKind::Refused)
-    {
-        return Some(
-            " The controller has refused its process; another finding says why.".to_owned(),
-        );
-    }
-    let mut voters = subject.quorum().voters.iter();
-    let age_ms = voters
-        .find(|it| it.key.id == node)
-        .and_then(|it| it.fetch_age_ms);
-    if age_ms.is_some_and(|ms| ms <= STOP_EVIDENCE_MS) {
-        return Some(format!(
-            " Node {id} runs as a controller: if it has lost its broker role, drain it with \
-             `kraftd plan --drain {id}`, and unregister the broker."
-        ));
-    }
-    let own = &image.broker(node)?.endpoints;
-    let is_own = |host: &str, port| own.iter().any(|it| (&*it.host, it.port) == (host, port));
-    let mut others = image
-        .brokers()
-        .values()
-        .filter(|it| it.id != node && it.is_active());
-    let other = others
-        .find(|broker| broker.endpoints.iter().any(|it| is_own(&it.host, it.port)))?
-        .id;
-    Some(format!(
-        " Broker {other} now has its address: if that is the same machine, restore its old node.id \
-         and its data."
-    ))
-}
-
-/// What to do if the broker does not return, as further sentences. A drain must move something.
-fn retirement(subject: &Subject<'_>, id: i32, lists: &Lists, actions: &mut Vec<Action>) -> String {
-    let [offline, led @ ..] = lists;
-    let led = Vec::from_iter(led.iter().flat_map(|it| subject.partitions(it)));
-    let stay = match offline.count {
-        0 => "",
-        _ => {
-            " Offline partitions can move to other brokers only after they have a leader: see \
-             docs/guide/emergencies.md#a-broker-is-dead-for-good."
-        }
-    };
-    match check_drain(subject.image(), id, &led) {
-        _ if led.is_empty() => stay.to_owned(),
-        Ok(()) => {
-            actions.push(Action::Drain(id));
-            " If it was retired, the commands below move its replicas to other brokers.".to_owned()
-                + stay
-        }
-        Err(why) => format!(" If it was retired, its drain has an obstacle: {why}"),
-    }
-}
-
-fn broker_down(subject: &Subject<'_>, id: i32, lists: &Lists) -> Finding {
-    let (broker, event) = (
-        subject.image().broker(NodeId(id)),
-        subject.timeline.broker_state(id),
-    );
-    let since = event.map(|(time, _)| Since::exactly(time));
-    let since = since.or_else(|| subject.timeline.before_start());
-    let state = match BrokerPhase::of(broker) {
-        BrokerPhase::Unregistered => "is not registered",
-        BrokerPhase::ShuttingDown | BrokerPhase::Active => "is shutting down",
-        BrokerPhase::ShutDown => "is shut down",
-        BrokerPhase::Fenced => "is fenced",
-    };
-    let at = |time| clock(time, subject.now);
-    let endpoint = broker.and_then(|it| it.endpoints.first());
-    let address = endpoint.map(|it| format!(" ({})", Replica::address(&it.host, it.port)));
-    let name = format!("broker {id}{}", address.unwrap_or_default());
-    let runs = subject.refutes(Premise::IsDown(id));
-    let mut advice = match runs {
-        true => format!("A process with this id calls the controllers: read the log of {name}."),
-        false => format!("Start {name}. If it does not return, read its log."),
-    };
-    let text = match event {
-        Some((time, BrokerEvent::Registered)) => {
-            advice = format!("Wait for {name}. If this lasts, check that it still runs.");
-            format!(
-                "Broker {id} is still fenced after its start at {}.",
-                at(time)
-            )
-        }
-        Some((time, event)) => format!("Broker {id} {} at {}.", subject.words(id, event), at(time)),
-        None => format!("Broker {id} {state}{}.", Since::clause(since, subject.now)),
-    };
-    let is_long = subject.may_be_retired(id) && !runs;
-    let mut finding = if is_long && !subject.counts.brokers.contains_key(&id) {
-        let advice = "It has no replicas, but can get new ones and block upgrades. If it was \
-                      retired, unregister it:";
-        Finding {
-            remedies: vec![Action::UnregisterBroker(id).into()],
-            ..Finding::advice(Check::GhostBroker, text, advice)
-        }
-    } else {
-        let mut actions = match event {
-            Some((_, BrokerEvent::Registered)) => {
-                vec![Action::WaitFor(id), Action::StartBroker(id)]
-            }
-            _ => vec![Action::StartBroker(id)],
-        };
-        if let Some((starts, since)) = subject.restarts(id) {
-            advice = format!(
-                "It has started {starts} times since {}: its log says why it ends. Then start \
-                 {name}.",
-                at(since)
-            );
-            actions.insert(0, Action::Inspect(id));
-        }
-        advice.extend(obstacle(subject, id));
-        if is_long {
-            advice += &retirement(subject, id, lists, &mut actions);
-        }
-        let check = broker.map_or(Check::BrokerUnregistered, |_| Check::BrokerDown);
-        Finding {
-            remedies: actions.into_iter().map(Remedy::from).collect(),
-            ..Finding::new(check, Severity::Degraded, text, advice)
-        }
-    };
-    finding.since = since;
-    finding.ends_with_since = true;
-    finding.brokers = vec![id];
-    finding
-}
-
 /// Kafka elects the last replica in sync whatever is left of it.
 fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Listed) {
     let shared =
@@ -430,15 +298,12 @@ fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Li
         finding.remedies = vec![Action::StopBroker(id).into()];
         finding.advice = format!("Stop broker {id} now: it is starting without a log directory.");
     }
-    finding.advice += match subject.quorum().leader_has(Protection::ReplacedDisks) {
-        true => {
-            " On a new disk, the controller keeps it from leading, unless a topic allows unclean \
-             elections. If its data is lost, elect another replica first."
-        }
-        false => {
-            " On a new disk it can lead with empty replicas. The other replicas would then delete \
-             all their messages: if its data is lost, elect another replica first."
-        }
+    finding.advice += if subject.quorum().leader_has(Protection::ReplacedDisks) {
+        " If its data is lost, first elect another replica: on a new disk, it leads only where \
+         unclean elections are enabled."
+    } else {
+        " If its data is lost, first elect another replica: on a new disk, it can lead and erase \
+         the other replicas."
     };
 }
 
@@ -486,7 +351,7 @@ fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
     let offline = lists[Condition::Offline as usize].names().next();
     if let (Some(name), Scope::Cluster | Scope::Broker(_)) = (offline, subject.scope) {
         let topic = word(&name.topic);
-        finding.advice += &format!(" `kraftd status --topic {topic}` lists all remedies.");
+        finding.advice += &format!(" `kraftd status --topic {topic}` lists all fixes.");
     }
 }
 

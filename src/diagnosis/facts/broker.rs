@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use kraftd_common::certificate::Validity;
 use kraftd_common::layers::Place;
+use kraftd_common::reason::PortSymptom;
 use kraftd_core::records::readings::{Disk, Progress, Settings, Slowness, Stall};
 
 use super::fact::Fact;
@@ -31,6 +32,15 @@ pub struct Difference {
     pub offset: i64,
 }
 
+/// A broker has taken seconds for a cheap request, unlike its peers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SlowResponse {
+    /// After a timeout, the time until then.
+    pub response_ms: u64,
+    /// The median of the other brokers' slowest responses.
+    pub peers_ms: u64,
+}
+
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct BrokerFacts {
     /// The volumes, the most urgent first. A report leaves out calm ones, except the fullest.
@@ -46,6 +56,7 @@ pub struct BrokerFacts {
     /// The partitions that the broker leads, and that a transaction blocks.
     pub transactions: Fact<Vec<Stall>>,
     pub replication: Fact<Replication>,
+    pub slow_response: Fact<Option<SlowResponse>>,
     pub settings: Fact<Settings>,
     /// The keys for which it applies another value than the metadata log has.
     pub in_force: Fact<Vec<Difference>>,
@@ -54,6 +65,8 @@ pub struct BrokerFacts {
     /// Set if the broker answers although it is fenced: the line of its file that names the
     /// controllers, or an empty text.
     pub cut_off: Option<String>,
+    /// What the last query of a fenced broker has shown of its port.
+    pub port: Option<PortSymptom>,
     /// The volumes that were about to be full in the broker's last answer.
     pub filled: Vec<Disk>,
     /// For how long the source of these facts has measured.

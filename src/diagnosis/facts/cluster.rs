@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_common::reason::PortSymptom;
 use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
 use kraftd_core::image::Image;
 use kraftd_core::records::readings::Disk;
@@ -16,6 +17,7 @@ use super::quorum::QuorumView;
 use super::settings::ControllerSettings;
 use super::source::Source;
 use super::voter::Answer;
+use crate::finding::Finding;
 
 /// The followers that are in sync and stand still, but have no diagnosis.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,6 +41,8 @@ pub struct ClusterFacts {
     pub node: Option<OwnNode>,
     /// Of the controllers that have told them.
     pub controller_settings: BTreeMap<i32, ControllerSettings>,
+    /// See [`crate::Recurrences::held`]. Empty for a command.
+    pub recurring: Vec<Finding>,
 }
 
 impl ClusterFacts {
@@ -100,6 +104,11 @@ impl ClusterFacts {
     pub fn replications(&self) -> impl Iterator<Item = &Replication> {
         let brokers = self.brokers.values();
         brokers.filter_map(|broker| broker.replication.value())
+    }
+
+    /// See [`BrokerFacts::port`].
+    pub fn port(&self, id: i32) -> Option<PortSymptom> {
+        self.brokers.get(&id)?.port
     }
 
     /// A volume that was about to be full in the last answer of this broker.

@@ -5,7 +5,9 @@ use kraftd_core::controller::safeguards::SickBrokerAction;
 use kraftd_core::types::format::count;
 
 use super::broker_view::BrokerView;
-use super::meter::{coordinators, disks, entrance, file, in_force, replication, transactions};
+use super::meter::{
+    coordinators, disks, entrance, file, in_force, replication, responses, transactions,
+};
 use super::missing::{Missing, Place, because, everywhere, log};
 use super::source::SourceKind;
 use super::subject::Subject;
@@ -59,6 +61,7 @@ needs! {
         Disks "disks" disks::missing;
         LogEnds "the progress of replicas" replication::missing_log_ends;
         Delays "slow brokers" replication::missing_delays;
+        Responses "response times" responses::missing;
         Samples "sick brokers" samples;
         Settings "the brokers' files" file::missing;
         InForce "the settings in force" in_force::missing;

@@ -152,6 +152,7 @@ fn failure(connection: &Connection, address: &HostPort) -> Option<Reason> {
     Some(Reason::Failed(FailedCall {
         step: CallStep::Connect,
         is_expired: false,
+        symptom: None,
         error: connection.error.clone()?,
         address: address.to_string(),
     }))

@@ -129,11 +129,18 @@ impl<'a> Subject<'a> {
         }
     }
 
+    /// Since when the broker has had its present state, at least.
+    pub(crate) fn unchanged_since(&self, id: i32) -> Option<Timestamp> {
+        match self.timeline.broker_state(id) {
+            Some((time, _)) => Some(time),
+            None => self.timeline.start().map(|(_, time)| time),
+        }
+    }
+
     /// Whether the broker is not registered, or has been fenced for an hour.
     pub(crate) fn may_be_retired(&self, id: i32) -> bool {
-        let since = self.timeline.broker_state(id).map(|it| it.0);
-        let since = since.or_else(|| Some(self.timeline.start()?.1));
-        let is_long = since.is_some_and(|it| age_ms(it, self.as_of) >= RETIRED_MS);
+        let since = self.unchanged_since(id);
+        let is_long = since.is_some_and(|time| age_ms(time, self.as_of) >= RETIRED_MS);
         self.image()
             .broker(NodeId(id))
             .is_none_or(|it| it.fenced && is_long)

@@ -1,5 +1,6 @@
 //! What must be true for an action to help. kraftd advises no action against its own observations.
 
+use kraftd_common::reason::PortSymptom;
 use kraftd_core::types::format::age_ms;
 use kraftd_core::types::silence::STOP_EVIDENCE_MS;
 use kraftd_core::types::{NodeId, NoteKind};
@@ -33,7 +34,10 @@ impl Subject<'_> {
     pub(crate) fn refutes(&self, premise: Premise) -> bool {
         let (facts, image) = (self.facts, self.image());
         match premise {
-            Premise::IsDown(id) => facts.cut_off(image, id).is_some() || self.has_process(id),
+            Premise::IsDown(id) => {
+                let is_frozen = facts.port(id) == Some(PortSymptom::Silent);
+                is_frozen || facts.cut_off(image, id).is_some() || self.has_process(id)
+            }
             Premise::Advances(id) => {
                 let both = [false, true].map(|is_move| facts.progress(image, id, is_move));
                 both != [None; 2] && both.iter().flatten().all(|progress| progress.is_stuck)
@@ -63,7 +67,7 @@ impl Subject<'_> {
     }
 
     /// Whether a process with this id keeps calling the controllers.
-    fn has_process(&self, id: i32) -> bool {
+    pub(crate) fn has_process(&self, id: i32) -> bool {
         let mut refusals = self.facts.refusals();
         // The leader stamps the waiting fetch of a broker that has just ended.
         let last_event = self.timeline.broker_state(id);

@@ -87,6 +87,7 @@ impl Model {
                     step: CallStep::Tls,
                     error: String::new(),
                     is_expired: true,
+                    symptom: None,
                     address: String::new(),
                 })),
             }),

@@ -31,6 +31,7 @@ fn remove(need: Need, facts: &mut ClusterFacts, timeline: &mut Timeline) {
         Need::Samples => facts.sampling = Fact::default(),
         Need::Disks => at_brokers(facts, |own| own.disks = Fact::default()),
         Need::LogEnds | Need::Delays => at_brokers(facts, |own| own.replication = Fact::default()),
+        Need::Responses => at_brokers(facts, |own| own.slow_response = Fact::default()),
         Need::Settings => at_brokers(facts, |own| {
             (own.settings, own.has_authorizer, own.cut_off) = Default::default();
         }),

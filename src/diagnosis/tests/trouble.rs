@@ -165,7 +165,7 @@ fn last_replica_in_sync_must_not_return_on_an_empty_disk() {
     cluster.take_offline("t", &[1], 1);
     cluster.change_broker(1, 1, 0);
     let advice = |cluster: &Cluster| cluster.finding("broker-down").advice;
-    assert!(advice(&cluster).contains("read its log. On a new disk it can lead"));
+    assert!(advice(&cluster).contains("on a new disk, it can lead and erase"));
     cluster.register(1, '-', 29);
     assert!(cluster.explained("t")[3].starts_with("Wait until broker 1"));
     cluster.add(RegisterBrokerRecord {
@@ -283,7 +283,7 @@ fn dead_broker_names_what_has_taken_its_place() {
     cluster.change_broker(2, 1, 0);
     assert_eq!(
         advice(&cluster),
-        "Start broker 2 (b2:9092). If it does not return, read its log."
+        "If broker 2 (b2:9092) has stopped, start it. Its log has the cause."
     );
     cluster.add(RegisterBrokerRecord {
         broker_id: 7,
@@ -298,8 +298,6 @@ fn dead_broker_names_what_has_taken_its_place() {
     cluster.change_broker(7, -1, 0);
     assert!(advice(&cluster).contains("Broker 7 now has its address"));
     assert!(cluster.checks().contains(&"listener-missing"));
-    cluster.facts.quorum.voters = vec![member(2, 0)];
-    assert!(advice(&cluster).contains("Node 2 runs as a controller"));
     assert!(!cluster.checks().contains(&"listener-shared"));
     cluster.change_broker(2, -1, 0);
     assert_eq!(cluster.finding("listener-shared").brokers, [2, 7]);
@@ -399,10 +397,10 @@ fn drain_is_printed_only_if_it_moves_a_replica() {
         assert!(advice.contains(text), "{advice}");
         assert_eq!(cluster.commands("broker-down").len(), commands);
     };
-    expect(&cluster, 0, "only after they have a leader");
+    expect(&cluster, 0, "#a-broker-is-dead-for-good");
     cluster.topic("t", &[&[1, 2]]);
     cluster.isr("t", &[1]);
-    expect(&cluster, 0, "t-0 cannot move all replicas: too few");
+    expect(&cluster, 0, "#a-broker-is-dead-for-good");
     cluster.register(3, '-', 29);
     cluster.change_broker(3, -1, 0);
     expect(&cluster, 2, "move its replicas");

@@ -13,6 +13,7 @@ use kraftd_core::image::Image;
 use kraftd_core::types::format::{examples, form};
 use kraftd_core::types::{ErrorCode, NodeId, Uuid};
 use kraftd_diagnosis::facts::broker::{self, BrokerFacts};
+use kraftd_diagnosis::facts::meter::add_slow_responses;
 use kraftd_diagnosis::facts::settings;
 use kraftd_diagnosis::plan::Space;
 use kraftd_shell::config::HostPort;
@@ -38,6 +39,8 @@ pub(crate) struct Brokers {
     pub(crate) entrance: HostPort,
     pub(crate) has_zookeeper: bool,
     pub(crate) settings: BTreeMap<NodeId, Result<Layers, Reason>>,
+    /// How long each broker has taken for its first request.
+    response_ms: BTreeMap<i32, u64>,
     /// As for `--bootstrap-controller`; empty if the brokers do not tell.
     controllers: String,
     /// The highest value; `None` unless all active brokers have told theirs.
@@ -102,15 +105,25 @@ async fn query_at(
         Err(code) => return Ok(Err(UnusableBroker::Refused(code))),
     };
     let pool = Arc::new(Pool::once(settings.clone(), cluster.id.clone(), None));
-    let all = at_each(listed(&cluster.controllers), |to| {
+    let answers = at_each(listed(&cluster.controllers), |to| {
         let pool = Arc::clone(&pool);
         async move {
-            pool.describe(&to, &Question::BROKER)
-                .await
-                .map(|own| own.broker)
+            let time = pool.response_time(&to).await;
+            let described = pool.describe(&to, &Question::BROKER).await;
+            (time, described)
         }
     })
     .await;
+
+    let mut all = BTreeMap::new();
+    let mut response_ms = BTreeMap::new();
+    for (id, (time, described)) in answers {
+        all.insert(id, described.map(|description| description.broker));
+        if let Ok(time) = time {
+            response_ms.insert(id.0, time.as_millis() as u64);
+        }
+    }
+
     let silent = all
         .iter()
         .find_map(|(id, result)| Some((*id, result.as_ref().err()?.clone())));
@@ -121,7 +134,7 @@ async fn query_at(
     let values: BTreeSet<usize> = Option::from_iter(values).unwrap_or_default();
     let note = match (&silent, values.first().zip(values.last())) {
         (Some((id, why)), _) => Some(format!(
-            "the file of broker {id}, with its {MIN_ISR}, is unknown: {why}"
+            "cannot read {MIN_ISR} and the other static configs of broker {id}: {why}"
         )),
         (_, Some((least, most))) if least != most => Some(format!(
             "the brokers have {MIN_ISR} from {least} to {most}; using {most}"
@@ -135,6 +148,7 @@ async fn query_at(
         has_zookeeper: connection.has_zookeeper(),
         controllers: controllers(&mut connection, &all).await.unwrap_or_default(),
         settings: all,
+        response_ms,
         min_isr: values.last().copied().filter(|_| silent.is_none()),
         notes: Vec::from_iter(note),
     }))
@@ -205,7 +219,9 @@ impl Brokers {
                 .map_err(Reason::clone);
             (id.0, BrokerFacts::with_settings(settings.into()))
         });
-        all.collect()
+        let mut brokers = all.collect();
+        add_slow_responses(&mut brokers, &self.response_ms);
+        brokers
     }
 
     /// Whether clients can use each active broker at the listener of `pool`, the one of the

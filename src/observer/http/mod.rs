@@ -106,7 +106,8 @@ impl Server {
             old.live.recent().close();
         }
         if let Some(runtime) = &self.runtime {
-            let task = runtime.spawn(reader.maintain()).abort_handle();
+            let acceptance = Arc::clone(&self.service.access.settings.acceptance);
+            let task = runtime.spawn(reader.maintain(acceptance)).abort_handle();
             let old = self.maintenance.swap(Some(Arc::new(task)));
             old.inspect(|it| it.abort());
         }

@@ -7,10 +7,11 @@ use arc_swap::ArcSwap;
 use kraftd_core::controller;
 use kraftd_core::controller::configs::min_isr::Defaults;
 use kraftd_core::image::{Image, gap};
-use kraftd_core::node::Status;
+use kraftd_core::node::{Published, Status};
 use kraftd_core::types::{Offset, Timestamp};
-use kraftd_diagnosis::Counts;
+use kraftd_diagnosis::acceptance::Acceptance;
 use kraftd_diagnosis::facts::series::Series;
+use kraftd_diagnosis::{Counts, Recurrences, diagnose};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -39,6 +40,10 @@ const PAST_TIME: Duration = Duration::from_secs(60);
 const SERIES_TIME: Duration = Duration::from_millis(20);
 /// How long a request does so.
 const REQUEST_SERIES_TIME: Duration = Duration::from_millis(5);
+/// The shortest interval between two diagnoses in the background.
+const DIAGNOSIS_INTERVAL: Duration = Duration::from_secs(2);
+/// In a large cluster, the interval is so many times as long as a diagnosis.
+const DIAGNOSIS_BACKOFF: u32 = 50;
 
 /// What HTTP reads of a node.
 pub struct Sources {
@@ -78,10 +83,16 @@ pub(super) struct Reader {
     series: ArcSwap<Series>,
     /// A request has found the series behind the log.
     series_wanted: Notify,
+    recurrences: Mutex<Recurrences>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The counts keep their image, and a start or a gap may still change every partition.
+fn is_settled(published: &Published) -> bool {
+    published.is_current && !gap::is_unfinished(&published.image)
 }
 
 impl Reader {
@@ -92,6 +103,7 @@ impl Reader {
             series_follower: Mutex::new(follower),
             series: ArcSwap::default(),
             series_wanted: Notify::new(),
+            recurrences: Mutex::default(),
             live: sources.live,
             settings: sources.settings,
             current: Mutex::default(),
@@ -118,7 +130,9 @@ impl Reader {
         status: &Arc<Status>,
         now: Timestamp,
     ) -> Observation {
-        let cluster = self.live.facts(status);
+        let mut cluster = self.live.facts(status);
+        cluster.recurring = lock(&self.recurrences).held(now);
+
         Observation {
             // The view from the brokers says itself whether all of them have told their values.
             stated_min_isr: match cluster.source.broker_view() {
@@ -175,8 +189,7 @@ impl Reader {
     fn prepare(&self) -> bool {
         let (counts, counted, follower) = &mut *lock(&self.current);
         let published = self.live.published();
-        // The counts keep their image, and a start or a gap may still change every partition.
-        if published.is_current && !gap::is_unfinished(&published.image) {
+        if is_settled(&published) {
             *counted = published.end;
             self.counted(published.image.clone(), Provenance::of(&published), counts);
         } else if published.end.0 - counted.0 > UPDATE_RECORDS {
@@ -224,8 +237,44 @@ impl Reader {
     }
 
     /// Works ahead of the requests, until the task is aborted.
-    pub(super) async fn maintain(self: Arc<Self>) {
-        tokio::join!(Arc::clone(&self).maintain_counts(), self.maintain_series());
+    pub(super) async fn maintain(self: Arc<Self>, acceptance: Arc<Acceptance>) {
+        tokio::join!(
+            Arc::clone(&self).maintain_counts(),
+            Arc::clone(&self).maintain_series(),
+            self.maintain_recurrences(acceptance)
+        );
+    }
+
+    /// Requests are too rare to show that a problem comes and goes, so the node looks itself.
+    async fn maintain_recurrences(self: Arc<Self>, acceptance: Arc<Acceptance>) {
+        let worker = Workers::new(1);
+        let mut interval = DIAGNOSIS_INTERVAL;
+        loop {
+            sleep(interval).await;
+
+            let reader = Arc::clone(&self);
+            let acceptance = Arc::clone(&acceptance);
+            // A panic has been logged.
+            let took = worker.run(move || reader.note_problems(&acceptance)).await;
+            interval =
+                (took.unwrap_or(PERIOD) * DIAGNOSIS_BACKOFF).clamp(DIAGNOSIS_INTERVAL, 2 * PERIOD);
+        }
+    }
+
+    /// Returns how long the diagnosis has taken.
+    fn note_problems(&self, acceptance: &Acceptance) -> Duration {
+        if !is_settled(&self.live.published()) {
+            return Duration::ZERO;
+        }
+
+        let start = Instant::now();
+        let metadata = self.now();
+        let (status, now) = self.live.status_now();
+        let seen = self.observe(metadata, &status, now);
+        let subject = seen.subject();
+        let verdict = diagnose(&subject, acceptance);
+        lock(&self.recurrences).note(&subject, &verdict);
+        start.elapsed()
     }
 
     /// Keeps counts and timeline fresh, so that the first request is fast, and releases old images.

@@ -24,10 +24,14 @@ impl Substitute {
     pub fn show(&self, sources: Sources) -> Shown {
         let reader = Arc::new(Reader::new(sources));
         self.service.substitute.store(Some(Arc::clone(&reader)));
+        let acceptance = Arc::clone(&self.service.access.settings.acceptance);
         Shown {
             service: Arc::clone(&self.service),
             reader: Arc::clone(&reader),
-            maintenance: self.runtime.spawn(reader.maintain()).abort_handle(),
+            maintenance: self
+                .runtime
+                .spawn(reader.maintain(acceptance))
+                .abort_handle(),
         }
     }
 }

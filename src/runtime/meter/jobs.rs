@@ -53,6 +53,10 @@ impl Runner {
                 Outcome::Described(self.pool.describe(broker, question).await)
             }
             (Some(broker), Task::Connect) => Outcome::Connected(self.pool.connect(broker).await),
+            (Some(broker), Task::TimeResponse) => {
+                let time = self.pool.response_time(broker).await;
+                Outcome::ResponseMs(time.map(|time| time.as_millis() as u64))
+            }
             (Some(broker), Task::Groups(probes)) => {
                 Outcome::Groups(self.groups(broker, probes).await)
             }

@@ -5,6 +5,7 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::thread;
+use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use kafka_protocol::messages::{self as m, ApiKey};
@@ -12,6 +13,7 @@ use kafka_protocol::protocol::{Decodable, Encodable, Request};
 
 use crate::harness::node::{CLUSTER, HOST};
 use crate::harness::ports::free_port;
+use crate::harness::process::hold;
 use crate::harness::requests::{call, fetch, heartbeat, registration};
 
 const GIB: i64 = 1 << 30;
@@ -58,6 +60,8 @@ pub(super) struct Broker {
     pub topics: Vec<&'static str>,
     pub volumes: i64,
     pub used_percent: i64,
+    /// Each response waits for this time.
+    pub delay: Duration,
     /// The lines of its file.
     pub file: Vec<&'static str>,
 }
@@ -78,6 +82,7 @@ impl Broker {
             topics: vec!["orders"],
             is_fenced: false,
             used_percent: 10,
+            delay: Duration::ZERO,
             file: file.to_vec(),
         }
     }
@@ -196,6 +201,7 @@ impl Shared {
             self.unanswered.fetch_add(1, Relaxed);
             return Some(());
         }
+        hold(broker.delay);
         let body = self.answer(broker, key, version, &mut frame)?;
         let length = u32::try_from(header.len() + body.len()).ok()?.to_be_bytes();
         stream

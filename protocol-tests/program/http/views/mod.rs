@@ -6,6 +6,7 @@ mod clients_port;
 mod site;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use serde_json::Value;
 
@@ -233,6 +234,44 @@ fn observer_without_access_to_the_brokers() {
         ..CALM
     };
     scene.play();
+}
+
+#[test]
+fn broker_that_takes_seconds_for_each_response() {
+    let site = Site::start(Setup {
+        brokers: |[.., last]| last.delay = Duration::from_millis(2_500),
+        ..HEALTHY
+    });
+
+    for view in [View::CommandWithBrokers, View::Leader, View::Command] {
+        let named = poll(WAIT_MAX, || {
+            let status = site.document(view, "status", "");
+            let mut findings = status["findings"].as_array()?.iter();
+            let found = findings.find(|found| found["check"] == "broker-unresponsive")?;
+            Some(found["brokers"].to_string())
+        });
+        assert_eq!(named.as_deref(), Some("[14]"), "{view:?}");
+    }
+}
+
+#[test]
+fn delay_on_all_links_to_the_brokers_is_no_problem() {
+    let site = Site::start(Setup {
+        brokers: |all| {
+            for broker in all {
+                broker.delay = Duration::from_millis(300);
+            }
+        },
+        ..HEALTHY
+    });
+
+    let status = site.document(View::CommandWithBrokers, "status", "");
+    let unchecked = status["uncheckedChecks"].to_string();
+    assert!(!unchecked.contains("broker-unresponsive"), "{status:#}");
+    assert!(
+        !problems(&status).contains("broker-unresponsive"),
+        "{status:#}"
+    );
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Findings for given views. `compat/commands/quorum_command.rs` runs the command against real
 //! quorums.
 
-use kraftd_common::reason::{CallStep, FailedCall};
+use kraftd_common::reason::{CallStep, FailedCall, PortSymptom};
 use kraftd_core::raft::{
     DescribeQuorumResponse, LeaderHint, LocalStatus, RaftError, ReplicaState, RoleName, VoterView,
 };
@@ -27,6 +27,7 @@ fn refused() -> Reason {
         error: "refused".to_owned(),
         address: String::new(),
         is_expired: false,
+        symptom: Some(PortSymptom::Refuses),
     })
 }
 
@@ -140,7 +141,8 @@ fn stopped_voter_differs_from_wrong_endpoint() {
     survey.replication().voters[2] = replica(key(2, 7), 50, 180_000);
     survey.shows(&["unreachable"], "check the cluster id with which");
     survey.stop(2);
-    survey.shows(&["unreachable"], "no contact with it for 3 min");
+    survey.shows(&["unreachable"], "No contact for 3 min");
+    survey.shows(&["unreachable"], "start it");
 }
 
 #[test]

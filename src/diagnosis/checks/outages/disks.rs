@@ -56,7 +56,12 @@ fn finding(subject: &Subject<'_>, disk: &Disk, level: i64) -> Finding {
         ms if ms < PROBLEM_MS || disk.free < FREE_MIN => (Check::DiskFilling, Severity::Degraded),
         _ => (Check::DiskHigh, Severity::Advice),
     };
-    let forecast = full_ms.map(|ms| format!(" At the present rate, it is full in {}.", span(ms)));
+    let condition = if check == Check::DiskGrowing {
+        "If a recent burst goes on"
+    } else {
+        "At the present rate"
+    };
+    let forecast = full_ms.map(|ms| format!(" {condition}, it is full in {}.", span(ms)));
     let text = format!(
         "The disk of broker {} with {} is {} % full: {} of {} are free.{}",
         disk.broker,
@@ -71,7 +76,9 @@ fn finding(subject: &Subject<'_>, disk: &Disk, level: i64) -> Finding {
     if disk.is_urgent(level) {
         advice.extend(facts(disk, &topics));
     } else {
-        advice.push("The growth may be a burst that ends, or that retention deletes.".to_owned());
+        advice.push(
+            "The growth is not confirmed: it may end, or retention may delete it.".to_owned(),
+        );
     }
     advice.extend(remedies(subject.image(), disk, &topics));
     // An alert names the first of these topics as the cause.

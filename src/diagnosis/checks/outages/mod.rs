@@ -5,6 +5,7 @@ mod disks;
 mod forecasts;
 mod producers;
 mod slow;
+pub(super) mod unresponsive;
 
 pub(crate) use self::forecasts::forecasts;
 pub(super) use self::producers::flood;

@@ -1,11 +1,12 @@
 //! Why the quorum has no leader, or none that commits.
 
+use kraftd_common::reason::PortSymptom;
 use kraftd_core::types::conflict::HistoryConflict;
 use kraftd_core::types::format::list;
 use kraftd_core::types::{Offset, majority};
 
 use super::voters::{
-    DELAY_MS_MAX, finding, is_silent_for_all, other_directory, recovering, wrong_process,
+    DELAY_MS_MAX, finding, is_silent_for_all, other_directory, recovering, symptom, wrong_process,
 };
 use crate::checks::histories::{self, Side};
 use crate::facts::members::{Controller, Quorum};
@@ -80,24 +81,31 @@ pub(super) fn no_leader(quorum: &Quorum<'_>) -> Finding {
         .iter()
         .filter_map(|member| member.voter.and_then(|_| wrong_process(quorum, member)))
         .count();
-    let advice = match responding < needed {
-        true if wrong > 0 && responding + wrong >= needed => {
-            "Enough processes run, but not as voters of this cluster: see the other findings."
-        }
-        true => "Start the missing voters on their own directories; do not format them.",
-        false if responding - replaced < needed => {
-            "Too few voters have their own directories. Start them on these, or use `kraftd \
-             recover` with the directory of an intact voter."
-        }
-        false if responding - stopped < needed => {
-            "A voter with another history does not vote. Start any missing voter, and keep all \
-             logs."
-        }
-        false if responding - recovering < needed => {
-            "Too few voters are intact to elect a leader alone. Start any missing voter, \
-             or follow the advice in the log of a recovering voter."
-        }
-        false => "An election may be under way. If this lasts, the logs of the voters say why.",
+    let closed = quorum
+        .members
+        .iter()
+        .filter(|member| member.voter.is_some() && symptom(member) == Some(PortSymptom::Refuses))
+        .count();
+
+    let lacks_majority = responding < needed;
+    let advice = if lacks_majority && wrong > 0 && responding + wrong >= needed {
+        "Enough processes run, but not as voters of this cluster: see the other findings."
+    } else if lacks_majority && responding + closed == voters {
+        "Start the missing voters on their own directories; do not format them. If the disks of a \
+         majority are lost, see `kraftd help recover`."
+    } else if lacks_majority {
+        "Bring the missing voters back on their own directories; do not format them. If the disks \
+         of a majority are lost, see `kraftd help recover`."
+    } else if responding - replaced < needed {
+        "Too few voters have their own directories. Start them on these, or use `kraftd recover` \
+         with the directory of an intact voter."
+    } else if responding - stopped < needed {
+        "A voter with another history does not vote. Start any missing voter, and keep all logs."
+    } else if responding - recovering < needed {
+        "Too few voters are intact to elect a leader alone. Start any missing voter, or follow the \
+         advice in the log of a recovering voter."
+    } else {
+        "An election may be under way. If this lasts, the logs of the voters say why."
     };
     finding(Check::NoLeader, what, advice)
 }

@@ -1,6 +1,6 @@
 //! What is wrong with single controllers, each with its remedy.
 
-use kraftd_common::reason::CallStep;
+use kraftd_common::reason::{CallStep, PortSymptom};
 use kraftd_core::raft::VoterView;
 use kraftd_core::types::features::METADATA_VERSION;
 use kraftd_core::types::format::span;
@@ -21,8 +21,8 @@ pub(super) const DELAY_MS_MAX: u64 = 5_000;
 /// UnregisterController needs metadata.version 4.4-IV2.
 const UNREGISTER_SINCE: i16 = 33;
 
-const AFTER_FATAL_FAULT: &str = " If it ran Java and has ended with a fatal fault, its start can \
-    drop committed metadata: first read \"Java voters\" in docs/recovery.md.";
+const AFTER_FATAL_FAULT: &str = "After a Java controller's fatal fault, a start can drop committed \
+    metadata: first read docs/recovery.md#java-voters.";
 
 pub(super) fn finding(check: Check, text: String, advice: &str) -> Finding {
     let severity = match check.is_advice() {
@@ -132,8 +132,36 @@ fn reported_silent(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Findi
         Some(span) => format!("A controller has had no contact with voter {id} for {span}."),
         None => format!("Voter {id} has not fetched from this leader."),
     };
-    let advice = "Start it, or repair the network, its host name or the login.";
-    Some(finding(Check::Unreachable, what, advice))
+    Some(finding(Check::Unreachable, what, next_step(None)))
+}
+
+/// What the query of this member has shown of its port.
+pub(super) fn symptom(member: &Controller<'_>) -> Option<PortSymptom> {
+    member.answer?.failure()?.symptom
+}
+
+/// Only a port that refuses connections shows that a start is needed.
+const fn next_step(symptom: Option<PortSymptom>) -> &'static str {
+    match symptom {
+        Some(PortSymptom::Refuses) => "Nothing listens on its port: start it.",
+        Some(PortSymptom::Silent) => {
+            "Check its log, disk and garbage collection. A proxy or a firewall can also accept \
+             connections for a process that is gone."
+        }
+        Some(PortSymptom::Unreachable) => {
+            "Check that its machine runs, and its host name, the network and firewalls."
+        }
+        None => {
+            "Check whether it runs. If it does, read its log, and check its disk and its connection \
+             to the other voters."
+        }
+    }
+}
+
+/// Adds the warning for a start of a voter that may run Java.
+fn warn_of_fatal_fault(finding: &mut Finding) {
+    finding.advice += &format!(" {AFTER_FATAL_FAULT}");
+    finding.warning = Some(AFTER_FATAL_FAULT);
 }
 
 pub(super) fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
@@ -162,20 +190,21 @@ pub(super) fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Optio
         return Some(ghost(quorum, id, what));
     }
     let noun = member.voter.map_or("Controller", |_| "Voter");
-    let silence = member.silent_ms.map(span);
-    let silence = silence.map(|it| format!(" A controller has had no contact with it for {it}."));
-    let what = format!("{noun} {id} {failure}.{}", silence.unwrap_or_default());
+    let silence = match member.silent_ms {
+        Some(ms) => format!(" No contact for {}.", span(ms)),
+        None => String::new(),
+    };
+    let what = format!("{noun} {id} {failure}.{silence}");
     if let Some(advice) = wrong_process(quorum, member) {
         return Some(finding(Check::Unreachable, what, advice));
     }
-    let mut advice = "Start it, or repair the network, its host name or the login.".to_owned();
-    if quorum.leader().is_none() {
-        advice += " If the disks of a majority are lost, see `kraftd help recover`.";
+
+    let mut found = finding(Check::Unreachable, what, next_step(symptom(member)));
+    let is_leaderless = quorum.leader().is_none();
+    if is_leaderless || !quorum.java_voters().is_empty() {
+        warn_of_fatal_fault(&mut found);
     }
-    if quorum.leader().is_none() || !quorum.java_voters().is_empty() {
-        advice += AFTER_FATAL_FAULT;
-    }
-    Some(finding(Check::Unreachable, what, &advice))
+    Some(found)
 }
 
 /// The advice if a process runs at the address of an unreachable member, so that a start is
@@ -484,7 +513,7 @@ pub(super) fn other_addresses(quorum: &Quorum<'_>) -> Vec<Finding> {
     let mut advice =
         "Check the address and the client's settings, and that a controller runs there.".to_owned();
     if quorum.voters.is_empty() && !quorum.views.is_empty() {
-        advice += AFTER_FATAL_FAULT;
+        advice += &format!(" {AFTER_FATAL_FAULT}");
     }
     let found = answers.filter_map(|answer| {
         let address = &answer.address;

@@ -11,7 +11,7 @@ use kraftd_core::records::readings::{Disk, Spare, TopicSize};
 use kraftd_core::types::Instant;
 
 use super::gauge::{Gauge, Moment, Reported, Wait};
-use super::job::{Outcome, Task};
+use super::job::{Outcome, Pace, Task};
 use super::trend::Trend;
 use crate::facts::broker::BrokerFacts;
 use crate::facts::entry::{Incoming, Outgoing, add_old_gap};
@@ -26,6 +26,12 @@ const RATE_MS: u64 = 2_000;
 const SOON_MS: u64 = 6 * 3_600_000;
 /// Below that level, any growth is worth a mention if it fills the volume in this time.
 const BURST_MS: u64 = 10 * 60_000;
+/// Steady growth is urgent at any level if it fills the volume in this time. By default, that is
+/// before retention has surely run again.
+const IMMINENT_MS: u64 = 5 * 60_000;
+/// For how long such growth must be steady. A command has only its watch for that.
+const CONFIRM_MS: u64 = 30_000;
+const QUICK_CONFIRM_MS: u64 = 12_000;
 /// A command waits for the rate of a volume that is this close to the level.
 const NEAR_PERCENT: i64 = 10;
 /// Once the growth of the topics is known, every so many queries read their sizes.
@@ -75,6 +81,8 @@ impl Urgency for Disk {
 struct Watched {
     last: Directory,
     trend: Trend,
+    /// See [`Trend::steady_rate`].
+    steady_rate: Option<i64>,
     sizes: Option<Sizes>,
 }
 
@@ -249,15 +257,33 @@ fn with_spares(mut volumes: Vec<Disk>, warn_percent: i64) -> Vec<Disk> {
 
 impl Watched {
     fn disk(&self, broker: i32) -> Disk {
-        Disk {
+        let mut disk = Disk {
             broker,
             total: self.last.total,
             free: self.last.free,
             rate: self.trend.rate(),
             lasting_rate: self.trend.lasting_rate(),
             ..Disk::default()
+        };
+
+        // Several runs of retention would take longer than the volume has left.
+        if let Some(rate) = self.steady_rate
+            && is_imminent(&disk, rate)
+        {
+            disk.lasting_rate = disk.lasting_rate.max(rate);
         }
+        disk
     }
+
+    /// Whether only a longer watch can tell a burst from growth that fills the volume in minutes.
+    fn awaits_confirmation(&self, warn_percent: i64) -> bool {
+        let disk = self.disk(0);
+        self.steady_rate.is_none() && is_imminent(&disk, disk.rate) && !disk.is_urgent(warn_percent)
+    }
+}
+
+fn is_imminent(disk: &Disk, rate: i64) -> bool {
+    disk.full_ms(rate).is_some_and(|ms| ms < IMMINENT_MS)
 }
 
 #[derive(Default)]
@@ -283,13 +309,18 @@ impl Disks {
             .any(|watched| watched.disk(0).is_urgent(warn_percent))
     }
 
-    fn add_answer(
-        &mut self,
-        mut directories: Vec<Directory>,
-        with_sizes: bool,
-        period_ms: u64,
-        now: Instant,
-    ) {
+    fn awaits_confirmation(&self, warn_percent: i64) -> bool {
+        let mut directories = self.directories.values();
+        directories.any(|watched| watched.awaits_confirmation(warn_percent))
+    }
+
+    fn add_answer(&mut self, mut directories: Vec<Directory>, with_sizes: bool, at: &Moment<'_>) {
+        let Moment { period_ms, now, .. } = *at;
+        let confirm_ms = match at.plan.pace {
+            Pace::Steady => CONFIRM_MS,
+            Pace::Quick => QUICK_CONFIRM_MS,
+        };
+
         self.count = Some(directories.len());
         let offline = Vec::from_iter(directories.extract_if(.., |known| known.is_offline));
         if !offline.is_empty() {
@@ -303,6 +334,7 @@ impl Disks {
             watched
                 .trend
                 .add(directory.total - directory.free, directory.total, now);
+            watched.steady_rate = watched.trend.steady_rate(confirm_ms);
             watched.last = directory;
             if with_sizes {
                 let span_ms = now.since(self.sized_at.unwrap_or(now)).cast_signed();
@@ -346,7 +378,11 @@ impl Gauge for Disks {
     }
 
     fn task(&mut self, at: &Moment<'_>) -> Option<Task> {
-        let with_sizes = self.next_sizes <= at.now && self.is_urgent(at.warn_percent);
+        // A command ends with the confirmation, so it needs the topics before.
+        let is_confirming =
+            at.plan.pace == Pace::Quick && self.awaits_confirmation(at.warn_percent);
+        let needs_sizes = is_confirming || self.is_urgent(at.warn_percent);
+        let with_sizes = needs_sizes && self.next_sizes <= at.now;
         Some(Task::Disks { with_sizes })
     }
 
@@ -366,7 +402,7 @@ impl Gauge for Disks {
         let pause_ms = self.pause.after_ms(self.failure.as_ref(), at.period_ms);
         self.next = at.now.plus_ms(pause_ms.max(at.period_ms));
         let Ok(directories) = result else { return };
-        self.add_answer(directories, with_sizes, at.period_ms, at.now);
+        self.add_answer(directories, with_sizes, at);
         // A volume that has become urgent needs its topics at once.
         if self.sized_at.is_none() && self.is_urgent(at.warn_percent) {
             self.next = at.now;
@@ -398,10 +434,17 @@ impl Gauge for Disks {
     }
 
     fn wait(&self, at: &Moment<'_>) -> Wait {
-        let is_open = self.next == Instant(0) || self.is_urgent(at.warn_percent - NEAR_PERCENT);
-        match is_open && at.is_active() && at.plan.reads_disks {
-            true => Wait::Briefly,
-            false => Wait::No,
+        if !at.is_active() || !at.plan.reads_disks {
+            return Wait::No;
+        }
+
+        let is_unanswered = self.next == Instant(0);
+        if self.awaits_confirmation(at.warn_percent) {
+            Wait::Long
+        } else if is_unanswered || self.is_urgent(at.warn_percent - NEAR_PERCENT) {
+            Wait::Briefly
+        } else {
+            Wait::No
         }
     }
 }

@@ -2,12 +2,12 @@
 //! For a fenced broker, the same query shows whether its process still runs.
 
 use kraftd_common::layers::Question;
-use kraftd_common::reason::Reason;
+use kraftd_common::reason::{PortSymptom, Reason};
 use kraftd_core::image::{BrokerPhase, ConfigMap};
 use kraftd_core::records::readings::{CutOff, Settings};
 use kraftd_core::types::Instant;
 
-use super::gauge::{Gauge, Moment, Reported};
+use super::gauge::{Gauge, Moment, Reported, Wait};
 use super::job::{Outcome, Pace, Task};
 use crate::facts::broker::BrokerFacts;
 use crate::facts::entry::{Incoming, Outgoing};
@@ -17,6 +17,13 @@ use crate::facts::settings::{self, AUTHORIZER, controllers};
 use crate::facts::subject::Subject;
 
 const NAME: &str = "settings";
+const PORT_PART: &str = "port";
+/// The words are part of the report's format.
+const PORT_WORDS: [(PortSymptom, &str); 3] = [
+    (PortSymptom::Refuses, "refuses"),
+    (PortSymptom::Silent, "silent"),
+    (PortSymptom::Unreachable, "unreachable"),
+];
 /// A broker gets this time to apply a change, or to end after its fencing.
 const SETTLE_MS: u64 = 2_000;
 /// The pause after an answer grows up to this time, because a broker can apply a change late.
@@ -30,6 +37,8 @@ pub(super) struct File {
     pub(super) settings: Fact<Settings>,
     /// See [`BrokerFacts::cut_off`].
     cut_off: Option<String>,
+    /// See [`BrokerFacts::port`].
+    port: Option<PortSymptom>,
     /// The defaults of all brokers, and the broker's own values; `None` before the first tick.
     dynamic: Option<[Option<ConfigMap>; 2]>,
     next: Instant,
@@ -82,6 +91,10 @@ impl Gauge for File {
         let line = line.filter(|line| line.value.len() <= LINE_BYTES_MAX);
         let line = line.map(|line| format!("{}={}", line.key, line.value));
         self.cut_off = (is_fenced && has_answered).then(|| line.unwrap_or_default());
+        if is_fenced {
+            self.port = result.as_ref().err().and_then(Reason::symptom);
+        }
+
         let longest_ms = at.offset.map_or(WITHOUT_LOG_MS, |_| PAUSE_MS_MAX);
         self.pause_ms = self.pause_ms.map(|ms| (ms * 8).min(longest_ms));
         self.next = at.now.plus_ms(match has_answered {
@@ -98,6 +111,7 @@ impl Gauge for File {
     fn add_to(&self, facts: &mut BrokerFacts, _: &Moment<'_>) {
         facts.set_settings(self.settings.clone());
         facts.cut_off.clone_from(&self.cut_off);
+        facts.port = self.port;
     }
 
     fn restart(&mut self, is_same_process: bool, at: &Moment<'_>) {
@@ -118,6 +132,16 @@ impl Gauge for File {
             self.next = self.next.min(time);
         }
     }
+
+    /// Only the timeout of the first query tells a frozen broker from an unreachable machine.
+    fn wait(&self, at: &Moment<'_>) -> Wait {
+        let is_unanswered = self.next == Instant(0);
+        if at.plan.times_responses && at.phase == BrokerPhase::Fenced && is_unanswered {
+            Wait::Long
+        } else {
+            Wait::No
+        }
+    }
 }
 
 impl Reported for File {
@@ -128,6 +152,14 @@ impl Reported for File {
         if entry.is_cut {
             return;
         }
+
+        let port = PORT_WORDS
+            .iter()
+            .find(|(symptom, _)| Some(*symptom) == facts.port);
+        if let Some((_, word)) = port {
+            entry.part(PORT_PART, None, vec![vec![(*word).to_owned()]]);
+        }
+
         let (all, broker) = (&mut *entry.all, entry.id);
         all.authorizing
             .extend((facts.has_authorizer == Some(true)).then_some(broker));
@@ -147,12 +179,19 @@ impl Reported for File {
         }
         let cut_off = entry.all.cut_off.iter().find(|own| own.broker == entry.id);
         facts.cut_off = cut_off.map(|own| own.line.clone());
+
+        let rows = entry.part(PORT_PART, |words| {
+            let (symptom, _) = PORT_WORDS.iter().find(|(_, word)| words == [*word])?;
+            Some(*symptom)
+        });
+        facts.port = rows.value().and_then(|rows| rows.first().copied());
     }
 
     fn merge(own: &mut BrokerFacts, reported: &mut BrokerFacts) {
         own.settings.take_if_better(&mut reported.settings);
         own.has_authorizer = own.has_authorizer.or(reported.has_authorizer);
         own.cut_off = own.cut_off.take().or_else(|| reported.cut_off.take());
+        own.port = own.port.or(reported.port);
     }
 }
 

@@ -25,6 +25,7 @@ pub struct Plan {
     pub reads_disks: bool,
     pub reads_log_ends: bool,
     pub reads_settings: bool,
+    pub times_responses: bool,
     /// The user has named the listener of this meter, so clients use that listener.
     pub is_at_entrance: bool,
     /// Only a new connection shows the present certificate.
@@ -40,6 +41,7 @@ impl Default for Plan {
             reads_disks: true,
             reads_log_ends: true,
             reads_settings: true,
+            times_responses: true,
             is_at_entrance: false,
             has_tls: false,
             topic: None,
@@ -81,6 +83,8 @@ pub enum Task {
     Describe(Question),
     /// Open a new connection, as a client would.
     Connect,
+    /// Measure how long the broker takes for a cheap request.
+    TimeResponse,
     /// Read the leader's log ends, and after [`LATE_MS`] its high watermarks. Where those are
     /// lower, read the ends of the peers, which are the followers.
     Visit(Vec<Probe>),
@@ -128,6 +132,7 @@ pub enum Outcome {
     Described(Described),
     Ends(Ends),
     Connected(Result<Handshake, Reason>),
+    ResponseMs(Result<u64, Reason>),
     /// `None` for a partition that the broker does not lead any more.
     Groups(Result<Vec<Option<ErrorCode>>, Reason>),
     Stability(Box<Stability>),
@@ -138,7 +143,11 @@ impl Outcome {
         match self {
             Self::Ends(ends) => Some(&ends.denied),
             Self::Stability(found) => Some(&found.watermarks.denied),
-            Self::Disks(_) | Self::Described(_) | Self::Connected(_) | Self::Groups(_) => None,
+            Self::Disks(_)
+            | Self::Described(_)
+            | Self::Connected(_)
+            | Self::ResponseMs(_)
+            | Self::Groups(_) => None,
         }
     }
 }

@@ -15,6 +15,7 @@ pub mod in_force;
 pub mod job;
 mod lateness;
 pub(super) mod replication;
+pub(super) mod responses;
 pub(super) mod transactions;
 mod trend;
 mod visits;
@@ -34,6 +35,7 @@ pub use self::gauge::{Present, Wait};
 use self::job::{Job, Outcome, Pace, Plan};
 use self::replication::Replicas;
 pub(crate) use self::replication::WARM_UP_MS;
+pub use self::responses::add_slow_responses;
 use super::broker::{BrokerFacts, Brokers};
 use super::entry::{Incoming, Outgoing};
 use super::settings::TRANSACTION_LIMIT;
@@ -88,6 +90,7 @@ gauges! {
     coordinators: coordinators::Coordinators,
     transactions: transactions::Transactions,
     in_force: in_force::InForce,
+    responses: responses::Responses,
 }
 
 /// The facts about one registration of a broker.
@@ -318,7 +321,9 @@ impl Meter {
 
     pub fn facts(&self, present: Present<'_>) -> Brokers {
         let mut compared = self.common.replicas.results(present.image, present.now);
-        Brokers::from_iter(self.brokers.iter().map(|(&broker, known)| {
+        let mut brokers = Brokers::new();
+        let mut slowest_ms = BTreeMap::new();
+        for (&broker, known) in &self.brokers {
             let at = self.common.at(present, broker, known.phase);
             let mut facts = BrokerFacts {
                 watched_ms: at.now.0.max(1),
@@ -328,7 +333,14 @@ impl Meter {
                 gauge.add_to(&mut facts, &at);
             }
             self.common.replicas.add_to(&mut facts, &mut compared, &at);
-            (broker, facts)
-        }))
+            brokers.insert(broker, facts);
+
+            if let Some(response_ms) = known.gauges.responses.slowest_ms(&at) {
+                slowest_ms.insert(broker, response_ms);
+            }
+        }
+
+        add_slow_responses(&mut brokers, &slowest_ms);
+        brokers
     }
 }

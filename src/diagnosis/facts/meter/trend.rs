@@ -13,6 +13,10 @@ const SLICE_MS: u64 = 360_000;
 const SLICES_MAX: usize = 16;
 /// Growth lasts if the lows of so many complete slices have risen.
 const RISING: usize = 3;
+/// Enough samples for the longest confirmation, at a command's pace too.
+const CLIMB_LEVELS_MAX: usize = 32;
+/// Growth is confirmed if each of so many parts of the time has it. A burst spans at most two.
+const CLIMB_PARTS: usize = 3;
 const HOUR_MS: u64 = 3_600_000;
 /// The load of many clusters repeats each day.
 const HOURS_KEPT: u64 = 25;
@@ -53,6 +57,8 @@ struct Rise {
 #[derive(Default)]
 pub(super) struct Trend {
     recent: VecDeque<Level>,
+    /// The newest levels since the last deletion.
+    climb: VecDeque<Level>,
     slices: VecDeque<Slice>,
     /// The highest level of each hour.
     highs: VecDeque<Level>,
@@ -96,10 +102,35 @@ impl Trend {
                 level_min: (used + total / 10).max(highest.unwrap_or(0) + total / 100),
             };
         }
+        self.add_to_climb(level);
         self.recent.push_back(level);
         while self.recent.len() > 2 && at.since(self.recent[1].at) >= PRESENT_MS {
             self.recent.pop_front();
         }
+    }
+
+    fn add_to_climb(&mut self, level: Level) {
+        if self.climb.back().is_some_and(|last| level.used < last.used) {
+            self.climb.clear();
+        }
+        if self.climb.len() == CLIMB_LEVELS_MAX {
+            self.climb.pop_front();
+        }
+        self.climb.push_back(level);
+    }
+
+    /// The rate that the volume has kept up during the last `span_ms`, without any deletion.
+    /// `None` if the samples since the last deletion cover less time.
+    pub(super) fn steady_rate(&self, span_ms: u64) -> Option<i64> {
+        let last = self.climb.len().checked_sub(1)?;
+        let covers_span =
+            |first: &usize| self.climb[last].at.since(self.climb[*first].at) >= span_ms;
+        let first = (0..=last.checked_sub(CLIMB_PARTS)?).rfind(covers_span)?;
+
+        let border = |part: usize| self.climb[first + (last - first) * part / CLIMB_PARTS];
+        let rates = (0..CLIMB_PARTS).map(|part| border(part).rate_to(border(part + 1)));
+        // The present rate leaves out growth that retention has taken back before.
+        Some(rates.min()?.min(self.rate()))
     }
 
     fn add_to_slices(&mut self, level: Level, peak: i64, rate: i64) {

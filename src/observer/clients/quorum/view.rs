@@ -4,7 +4,7 @@
 //! each contribute a part, and a part stays unknown if its request is rejected. None of them
 //! changes anything. kraftd adds its whole view to DescribeQuorum on request.
 
-use kraftd_common::reason::{CallStep, FailedCall, Reason};
+use kraftd_common::reason::{CallStep, FailedCall, PortSymptom, Reason};
 use kraftd_core::raft::{RaftError, VoterView};
 use kraftd_core::types::features::KRAFT_VERSION;
 use kraftd_core::types::{NodeId, ReplicaKey, Uuid};
@@ -42,17 +42,22 @@ pub(crate) async fn read(
         }
         read_state(view, connection, address).await
     });
-    let failed = |step, error| {
+    let failed = |step, error, symptom| {
         Reason::Failed(FailedCall {
             step,
             error,
             address: address.to_string(),
             is_expired: false,
+            symptom,
         })
     };
     match tokio::time::timeout(settings.request_timeout, read).await {
-        Ok(read) => read.map_err(|unusable| failed(unusable.step, unusable.text)),
-        Err(_) => Err(failed(CallStep::Request, "no response in time".to_owned())),
+        Ok(read) => read.map_err(|unusable| failed(unusable.step, unusable.text, unusable.symptom)),
+        Err(_) => Err(failed(
+            CallStep::Request,
+            "no response in time".to_owned(),
+            Some(PortSymptom::Silent),
+        )),
     }
 }
 

@@ -6,19 +6,19 @@ use kraftd_diagnosis::diagnose;
 use kraftd_diagnosis::remedies::explain::Explanation;
 use kraftd_diagnosis::remedies::{Bootstrap, Shared};
 use kraftd_diagnosis::stop::{Nodes, Question, Reply};
-use kraftd_diagnosis::{BORDER, Check, Finding, Scope, Severity, Subject, Verdict};
+use kraftd_diagnosis::{Check, Effect, Entry, Finding, Scope, Severity, Subject, Verdict};
 use maud::{Markup, html};
 
 use super::parts::{Page, ago, command, prose, state};
 
 const PROBLEMS_MAX: usize = 5;
 const ADVICE_MAX: usize = 30;
-const LINE_CHARS: usize = 120;
 
 /// The overview has all findings. Other views have only the first line, so that they start high.
 pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
     let (now, is_overview) = (page.facts.seen.now, page.view().is_empty());
-    let first = verdict.problems().next();
+    let entries = verdict.entries();
+    let first = entries.first().map(Entry::lead);
     let cause = first.map_or_else(|| verdict.summary(), |it| &it.text);
     html! {
         div #verdict.banner.(verdict.severity().key()) {
@@ -36,15 +36,15 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
                 }
             }
             span #age.dim data-keep { "as of " (clock(now, now)) }
-            @if let Some(first) = first.filter(|_| is_overview) {
+            @if let (Some(entry), true) = (entries.first(), is_overview) {
                 div.details {
-                    (details(page, first))
+                    (entry_details(page, entry))
                     @if cause != verdict.overview() { p.dim { (verdict.overview()) } }
                 }
             }
         }
         @if is_overview {
-            (problems(page, verdict.problems().skip(1)))
+            (problems(page, entries.get(1..).unwrap_or_default()))
             (losses(page, verdict))
             @for found in verdict.findings().iter().filter(|found| is_prominent(found)) {
                 p.unchecked { (state(Severity::Degraded, &found.text)) " " (prose(&found.advice)) }
@@ -60,8 +60,10 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
 /// What the verdict is about. The reasons for its gaps are folded.
 fn coverage(verdict: &Verdict) -> Markup {
     html! {
-        @if let Some(line) = verdict.checked_line() { p.unchecked.dim { (line) " " (BORDER) } }
-        @if let Some(line) = verdict.unchecked_line(LINE_CHARS) {
+        @if let Some(line) = verdict.checked_line() {
+            p.unchecked.dim { (line) " " (verdict.not_covered_line()) }
+        }
+        @if let Some(line) = verdict.skipped_line() {
             details #gaps.unchecked.dim {
                 summary { (line) "." }
                 @for what in verdict.gaps() { p { "Not checked: " (prose(what)) "." } }
@@ -89,52 +91,76 @@ fn link(finding: &Finding) -> Option<(String, String)> {
     }
 }
 
-/// Effects, remedy and commands.
-fn details(page: &Page<'_>, finding: &Finding) -> Markup {
+fn effect_line(finding: &Finding, effect: &Effect) -> Markup {
     // The lists by state lack the partitions that a sick broker blocks with a full ISR.
-    let target = |state: &str| match link(finding) {
+    let target = match link(finding) {
         Some((broker, _)) if finding.check == Check::BrokerSick => broker,
-        _ => format!("?view=partitions&state={state}"),
+        _ => format!("?view=partitions&state={}", effect.condition.key()),
     };
     html! {
-        @for effect in &finding.effects {
-            p {
-                a.effect href=(target(effect.condition.key())) {
-                    (state(Severity::of(effect.condition), &effect.text))
-                }
-            }
-        }
+        p { a.effect href=(target) { (state(Severity::of(effect.condition), &effect.text)) } }
+    }
+}
+
+/// The advice and its commands.
+fn fix(page: &Page<'_>, finding: &Finding) -> Markup {
+    html! {
         p.remedy { (prose(&finding.advice)) }
         @for text in finding.commands(Bootstrap::of(page.image)) { (command(&text)) }
     }
 }
 
-pub(super) fn item(page: &Page<'_>, finding: &Finding) -> Markup {
-    let link = link(finding).filter(|(link, _)| *link != page.query.link());
+fn details(page: &Page<'_>, finding: &Finding) -> Markup {
+    html! {
+        @for effect in &finding.effects { (effect_line(finding, effect)) }
+        (fix(page, finding))
+    }
+}
+
+/// The effects, what else is known of the node, and what to do.
+fn entry_details(page: &Page<'_>, entry: &Entry<'_>) -> Markup {
+    html! {
+        @for (finding, effect) in entry.effects() { (effect_line(finding, effect)) }
+        @for other in entry.others() { p { (prose(&other.text)) } }
+        @for finding in entry.advisers() { (fix(page, finding)) }
+        @for warning in entry.warnings() { p.remedy { (prose(warning)) } }
+    }
+}
+
+fn list_item(page: &Page<'_>, severity: Severity, lead: &Finding, details: &Markup) -> Markup {
+    let link = link(lead).filter(|(link, _)| *link != page.query.link());
     html! {
         li {
             p {
-                (state(finding.severity, prose(&finding.text))) " " (age(page, finding))
+                (state(severity, prose(&lead.text))) " " (age(page, lead))
                 @if let Some((link, label)) = link { " " a href=(link) { (label) } }
             }
-            div.details { (details(page, finding)) }
+            div.details { (details) }
         }
     }
 }
 
-fn limited(page: &Page<'_>, findings: &[&Finding], max: usize) -> Markup {
-    let more = findings.len().saturating_sub(max);
+pub(super) fn item(page: &Page<'_>, finding: &Finding) -> Markup {
+    list_item(page, finding.severity, finding, &details(page, finding))
+}
+
+/// The first `max` items, and a link to the others.
+fn limited(items: impl ExactSizeIterator<Item = Markup>, max: usize) -> Markup {
+    let more = items.len().saturating_sub(max);
     html! {
-        @for finding in findings.iter().take(max) { (item(page, finding)) }
+        @for item in items.take(max) { (item) }
         @if more > 0 { li { a href="api/v1/status" { (count(more, "more finding")) } } }
     }
 }
 
-fn problems<'a>(page: &Page<'_>, problems: impl Iterator<Item = &'a Finding>) -> Markup {
-    let problems = Vec::from_iter(problems);
+fn problems(page: &Page<'_>, entries: &[Entry<'_>]) -> Markup {
+    let items = entries.iter().map(|entry| {
+        let details = entry_details(page, entry);
+        list_item(page, entry.severity(), entry.lead(), &details)
+    });
     html! {
-        @if !problems.is_empty() {
-            ul.findings.box aria-label="Problems" { (limited(page, &problems, PROBLEMS_MAX)) }
+        @if !entries.is_empty() {
+            ul.findings.box aria-label="Problems" { (limited(items, PROBLEMS_MAX)) }
         }
     }
 }
@@ -166,7 +192,7 @@ fn advice(page: &Page<'_>, verdict: &Verdict) -> Markup {
                     b { "Advice" } " " span.total { (number(advice.len())) } " "
                     span.dim.first { (first.text) }
                 }
-                ul.findings { (limited(page, &advice, ADVICE_MAX)) }
+                ul.findings { (limited(advice.iter().map(|found| item(page, found)), ADVICE_MAX)) }
             }
         }
     }
@@ -184,7 +210,7 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
     let verdict = diagnose(&subject, &page.facts.acceptance);
     let shared = verdict.shared_remedies();
     html! {
-        (problems(page, verdict.problems()))
+        (problems(page, &verdict.entries()))
         (losses(page, &verdict))
         @if !verdict.explanations().is_empty() {
             details #why.box {

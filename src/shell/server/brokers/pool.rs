@@ -9,7 +9,7 @@ use kraftd_common::certificate::Handshake;
 use kraftd_common::directory::Directory;
 use kraftd_common::layers::{Described, Description, Question};
 use kraftd_common::pause::Pause;
-use kraftd_common::reason::{Reason, Right};
+use kraftd_common::reason::{PortSymptom, Reason, Right};
 use kraftd_core::image::{Broker, configs};
 use kraftd_core::records::Endpoint;
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd, QueriedPartition};
@@ -31,6 +31,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const DISKS_TIMEOUT: Duration = Duration::from_secs(1_800);
 /// A new right or a new user takes effect within this time.
 const RETRY: Duration = Duration::from_secs(15);
+/// A connection with TLS, SASL and the proof of the id needs at most so many.
+const OPENING_ROUND_TRIPS: u32 = 12;
 const IDLE_PER_BROKER: usize = 3;
 /// Enough for the sizes of 100,000 replicas.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
@@ -153,6 +155,34 @@ impl Pool {
         let found = self.finish(to, open, result)?;
         self.line(to, |line| line.hides_settings |= found.is_none());
         found.ok_or(Reason::Denied(Right::DescribeConfigs))
+    }
+
+    /// How long the broker takes for ApiVersions, which needs neither a permission nor a disk.
+    /// After a timeout, that is the time until then.
+    pub async fn response_time(&self, to: &Target) -> Result<Duration, Reason> {
+        // An earlier failure is no measurement.
+        if let Some(why) = self.failure(to) {
+            return Err(why);
+        }
+
+        let start = Instant::now();
+        match self.time_request(to, start).await {
+            Err(why) if why.symptom() == Some(PortSymptom::Silent) => Ok(start.elapsed()),
+            result => result,
+        }
+    }
+
+    async fn time_request(&self, to: &Target, start: Instant) -> Result<Duration, Reason> {
+        let mut open = self.take(to).await?;
+        let opening = start.elapsed();
+
+        let result = open.connection.describe_features().await;
+        let request = start.elapsed() - opening;
+        self.finish(to, open, result)?;
+
+        // A broker can also stall while the connection opens. A long link must not look like that.
+        let stall = opening.saturating_sub(request * OPENING_ROUND_TRIPS);
+        Ok(request.max(stall))
     }
 
     /// Opens a new connection, and closes it.

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use kraftd_common::reason::{CallStep, FailedCall, Reason};
+use kraftd_common::reason::{CallStep, FailedCall, PortSymptom, Reason};
 use kraftd_core::raft::CallFault;
 
 use crate::net::Tls;
@@ -35,6 +35,17 @@ impl PeerError {
         }
     }
 
+    pub(in crate::server) fn symptom(&self) -> Option<PortSymptom> {
+        let is_timeout = self.fault == CallFault::Silent && !self.is_rejection;
+        match self.step {
+            _ if self.is_unserved => Some(PortSymptom::Silent),
+            CallStep::Connect if self.fault == CallFault::Closed => Some(PortSymptom::Refuses),
+            CallStep::Name | CallStep::Connect => Some(PortSymptom::Unreachable),
+            CallStep::Request if is_timeout => Some(PortSymptom::Silent),
+            CallStep::Tls | CallStep::Login | CallStep::Identity | CallStep::Request => None,
+        }
+    }
+
     pub(super) fn at(self, step: CallStep) -> Self {
         Self { step, ..self }
     }
@@ -43,6 +54,7 @@ impl PeerError {
     #[must_use]
     pub fn into_reason(self, address: &impl ToString) -> Reason {
         Reason::Failed(FailedCall {
+            symptom: self.symptom(),
             step: self.step,
             error: self.text,
             address: address.to_string(),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kraftd_common::reason::CallStep;
+use kraftd_common::reason::{CallStep, PortSymptom};
 use kraftd_core::types::{OneLine, quote};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -46,6 +46,7 @@ pub struct Unusable {
     /// The port does not fit the settings, so another attempt is useless.
     pub is_wrong_port: bool,
     pub step: CallStep,
+    pub symptom: Option<PortSymptom>,
 }
 
 /// Connects to the controller at `to` and runs `work`.
@@ -71,6 +72,7 @@ pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
                 text: name_controllers(broker, limit / 4).await,
                 is_wrong_port: true,
                 step: CallStep::Identity,
+                symptom: None,
             });
         }
         // Silence says nothing against the certificate or the login.
@@ -88,6 +90,7 @@ pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
     };
     let mismatch = port.and_then(|port| port.mismatch(outgoing));
     Err(Unusable {
+        symptom: error.symptom(),
         is_wrong_port: mismatch.is_some(),
         step: mismatch.as_ref().map_or(error.step, |_| CallStep::Login),
         text: mismatch.unwrap_or_else(|| with_remedy(error, outgoing)),

@@ -7,7 +7,7 @@ mod search;
 use std::time::Duration;
 
 use kraftd_common::certificate::Handshake;
-use kraftd_common::reason::{CallStep, FailedCall, Reason, Right};
+use kraftd_common::reason::{CallStep, FailedCall, PortSymptom, Reason, Right};
 use kraftd_core::raft::CallFault;
 use kraftd_core::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Wanted};
 use kraftd_core::types::quote;
@@ -77,11 +77,13 @@ pub(super) struct Attempt {
     pub(super) step: CallStep,
     pub(super) failure: QueryFailure,
     is_expired: bool,
+    symptom: Option<PortSymptom>,
 }
 
 impl From<PeerError> for Attempt {
     fn from(error: PeerError) -> Self {
         Self {
+            symptom: error.symptom(),
             step: error.step,
             is_expired: error.is_expired,
             failure: error.into(),
@@ -95,6 +97,7 @@ impl Attempt {
             step,
             failure,
             is_expired: false,
+            symptom: None,
         }
     }
 
@@ -107,6 +110,7 @@ impl Attempt {
                     error: error.chars().take(ERROR_CHARS_MAX).collect(),
                     address,
                     is_expired: self.is_expired,
+                    symptom: self.symptom,
                 })
             }
         }

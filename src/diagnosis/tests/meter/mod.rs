@@ -1,5 +1,8 @@
 //! The meter beside model brokers. `compat/brokers/watched` has the real ones.
 
+mod growth;
+mod responses;
+
 use std::collections::BTreeSet;
 
 use kraftd_common::directory::Directory;
@@ -7,8 +10,8 @@ use kraftd_common::reason::{Reason, Right};
 use kraftd_core::types::SplitMix;
 
 use super::*;
-use crate::facts::meter::Meter;
-use crate::facts::meter::job::{Ends, Job, Outcome, Plan, TICK_MS, Task};
+use crate::facts::meter::job::{Ends, Job, Outcome, Pace, Plan, TICK_MS, Task};
+use crate::facts::meter::{Meter, Wait};
 
 const GB: i64 = 1_000_000_000;
 
@@ -25,6 +28,7 @@ struct Model {
     /// The log end of a replica outside of the ISR. Leaders are at 100,000, and stay there.
     copied: fn(Moment) -> i64,
     disks: fn(Moment) -> Result<Vec<Directory>, Reason>,
+    response_ms: fn(Moment) -> u64,
     is_listening: bool,
     denies_topics: bool,
 }
@@ -33,6 +37,7 @@ const CALM: Model = Model {
     late_percent: |_, _| 0,
     copied: |_| 1,
     disks: |_| disk(10 * GB, &[]),
+    response_ms: |_| 1,
     is_listening: false,
     denies_topics: false,
 };
@@ -54,6 +59,8 @@ struct Watch {
     cluster: Cluster,
     meter: Meter,
     now: Instant,
+    /// The responses that have not arrived yet, each with its time.
+    delayed: Vec<(Instant, Job, Outcome)>,
     chance: SplitMix,
     size_queries: usize,
     denials: usize,
@@ -71,10 +78,28 @@ impl Watch {
             cluster,
             meter: Meter::new(Plan::default(), BTreeSet::new()),
             now: Instant(0),
+            delayed: Vec::new(),
             chance: SplitMix::new(1),
             size_queries: 0,
             denials: 0,
         }
+    }
+
+    /// As a command watches.
+    fn quick() -> Self {
+        let plan = Plan {
+            pace: Pace::Quick,
+            reads_log_ends: false,
+            ..Plan::default()
+        };
+        Self {
+            meter: Meter::new(plan, BTreeSet::new()),
+            ..Self::new("---")
+        }
+    }
+
+    fn wait(&self) -> Wait {
+        self.meter.wait(self.cluster.present(self.now), false)
     }
 
     fn answer(&mut self, model: &Model, job: &Job) -> Outcome {
@@ -86,6 +111,9 @@ impl Watch {
                 return Outcome::Disks((model.disks)(moment(job.broker)));
             }
             Task::Connect | Task::Groups(_) | Task::Stability(_) => panic!("see clients.rs"),
+            Task::TimeResponse => {
+                return Outcome::ResponseMs(Ok((model.response_ms)(moment(job.broker))));
+            }
             Task::Describe(_) => {
                 return Outcome::Described(
                     model
@@ -130,6 +158,16 @@ impl Watch {
                 self.now = self.now.plus_ms(TICK_MS);
                 for job in self.meter.due(self.cluster.present(self.now)) {
                     let outcome = self.answer(model, &job);
+                    let arrival = match outcome {
+                        Outcome::ResponseMs(Ok(ms)) => self.now.plus_ms(ms),
+                        _ => self.now,
+                    };
+                    self.delayed.push((arrival, job, outcome));
+                }
+                let arrived = self
+                    .delayed
+                    .extract_if(.., |(arrival, ..)| *arrival <= self.now);
+                for (_, job, outcome) in arrived {
                     self.meter
                         .learn(job, outcome, self.cluster.present(self.now));
                 }
@@ -493,15 +531,4 @@ fn only_a_lasting_rate_of_producers_is_a_flood() {
     };
     assert!(floods(60, 1) && floods(100, 8));
     assert!(!floods(50, 0) && !floods(20, 1) && !floods(400, 12));
-}
-
-#[test]
-fn burst_below_the_level_is_advice() {
-    let mut watch = Watch::new("---");
-    let model = Model {
-        disks: |at| disk(40 * GB + at.second * GB / 4, &[]),
-        ..CALM
-    };
-    assert!(watch.run(120, &model).is_empty());
-    watch.expect("disk-growing", "it is full in 2 min");
 }

@@ -1,0 +1,225 @@
+//! A broker that is fenced, shutting down or not registered, with the next step that fits what
+//! kraftd has observed of its process.
+
+use kraftd_common::reason::PortSymptom;
+use kraftd_core::image::BrokerPhase;
+use kraftd_core::node::Replica;
+use kraftd_core::types::format::{age_ms, clock};
+use kraftd_core::types::silence::STOP_EVIDENCE_MS;
+use kraftd_core::types::{NodeId, NoteKind};
+
+use super::table::Check;
+use crate::facts::subject::Subject;
+use crate::facts::survey::Lists;
+use crate::facts::timeline::{BrokerEvent, Since};
+use crate::finding::{Finding, Severity};
+use crate::plan::check_drain;
+use crate::remedies::premise::Premise;
+use crate::remedies::{Action, Remedy};
+
+/// In a stop and in a start of a combined node, its controller runs without its broker. Only after
+/// this time does that suggest a change of `process.roles`.
+const ROLE_CHANGE_MS: u64 = 5 * 60_000;
+
+const GHOST_ADVICE: &str = "It has no replicas, but can get new ones and block upgrades. If it was retired, unregister it:";
+const DEAD_FOR_GOOD: &str = "docs/guide/emergencies.md#a-broker-is-dead-for-good";
+
+pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &Lists) -> Finding {
+    let since = match subject.timeline.broker_state(id) {
+        Some((time, _)) => Some(Since::exactly(time)),
+        None => subject.timeline.before_start(),
+    };
+    let text = state(subject, id, since);
+
+    let may_be_retired = subject.may_be_retired(id) && !subject.refutes(Premise::IsDown(id));
+    let has_replicas = subject.counts.brokers.contains_key(&id);
+    let finding = if may_be_retired && !has_replicas {
+        Finding {
+            remedies: vec![Action::UnregisterBroker(id).into()],
+            ..Finding::advice(Check::GhostBroker, text, GHOST_ADVICE)
+        }
+    } else {
+        let mut finding = outage(subject, id, text);
+        if may_be_retired {
+            add_retirement(subject, id, lists, &mut finding);
+        }
+        finding
+    };
+
+    Finding {
+        since,
+        ends_with_since: true,
+        brokers: vec![id],
+        ..finding
+    }
+}
+
+/// The sentence that says what has happened to the broker, and when.
+fn state(subject: &Subject<'_>, id: i32, since: Option<Since>) -> String {
+    if let Some((time, event)) = subject.timeline.broker_state(id) {
+        let time = clock(time, subject.now);
+        return match event {
+            BrokerEvent::Registered => {
+                format!("Broker {id} is still fenced after its start at {time}.")
+            }
+            _ => format!("Broker {id} {} at {time}.", subject.words(id, event)),
+        };
+    }
+
+    let state = match BrokerPhase::of(subject.image().broker(NodeId(id))) {
+        BrokerPhase::Unregistered => "is not registered",
+        BrokerPhase::ShuttingDown | BrokerPhase::Active => "is shutting down",
+        BrokerPhase::ShutDown => "is shut down",
+        BrokerPhase::Fenced => "is fenced",
+    };
+    format!("Broker {id} {state}{}.", Since::clause(since, subject.now))
+}
+
+fn outage(subject: &Subject<'_>, id: i32, text: String) -> Finding {
+    let mut actions = Vec::new();
+    let mut advice = String::new();
+    if let Some((starts, since)) = subject.restarts(id) {
+        let since = clock(since, subject.now);
+        advice +=
+            &format!("It has started {starts} times since {since}: its log says why it ends. ");
+        actions.push(Action::Inspect(id));
+    }
+
+    advice += &next_step(subject, id);
+    if subject.is_starting(id) {
+        actions.push(Action::WaitFor(id));
+    }
+    actions.push(Action::StartBroker(id));
+
+    if let Some(sentence) = obstacle(subject, id) {
+        advice += &format!(" {sentence}");
+    }
+
+    let check = match subject.image().broker(NodeId(id)) {
+        Some(_) => Check::BrokerDown,
+        None => Check::BrokerUnregistered,
+    };
+    Finding {
+        remedies: actions.into_iter().map(Remedy::from).collect(),
+        ..Finding::new(check, Severity::Degraded, text, advice)
+    }
+}
+
+/// Says "start" only with evidence that no process runs.
+fn next_step(subject: &Subject<'_>, id: i32) -> String {
+    let registration = subject.image().broker(NodeId(id));
+    let name = match registration.and_then(|broker| broker.endpoints.first()) {
+        Some(endpoint) => format!(
+            "broker {id} ({})",
+            Replica::address(&endpoint.host, endpoint.port)
+        ),
+        None => format!("broker {id}"),
+    };
+
+    // A starting broker opens its ports only after its unfencing.
+    if subject.is_starting(id) {
+        return format!("Wait for {name}. If this lasts, check that it still runs.");
+    }
+    if subject.has_process(id) {
+        return format!("A process with this id calls the controllers: read the log of {name}.");
+    }
+
+    // The controller notes a crash after it has found the broker's port closed.
+    let has_ended = BrokerPhase::of(registration) == BrokerPhase::ShutDown
+        || subject.quorum().has_note(NodeId(id), NoteKind::Crashed);
+    match subject.facts.port(id) {
+        Some(PortSymptom::Silent) => format!(
+            "The port of {name} accepts connections, but does not respond. Check its log, garbage \
+             collection and disks, and any proxy or firewall before it."
+        ),
+        Some(PortSymptom::Unreachable) if !has_ended => format!(
+            "No connection to {name} succeeds. Check that its machine runs, and its host name, the \
+             network and firewalls."
+        ),
+        None if !has_ended => format!("If {name} has stopped, start it. Its log has the cause."),
+        _ => format!("Start {name}. If it does not return, read its log."),
+    }
+}
+
+/// Why a start may not bring the broker back.
+fn obstacle(subject: &Subject<'_>, id: i32) -> Option<String> {
+    let quorum = subject.quorum();
+    let node = NodeId(id);
+    if quorum.refused.contains(&node) || quorum.has_note(node, NoteKind::Refused) {
+        return Some(
+            "The controller has refused its process; another finding says why.".to_owned(),
+        );
+    }
+
+    if runs_only_as_controller(subject, id) {
+        return Some(format!(
+            "Node {id} runs as a controller: if it has lost its broker role, drain it with `kraftd \
+             plan --drain {id}`, and unregister the broker."
+        ));
+    }
+
+    let other = heir_of_address(subject, node)?;
+    Some(format!(
+        "Broker {other} now has its address: if that is the same machine, restore its old node.id \
+         and its data."
+    ))
+}
+
+/// Whether the node fetches as a voter, although its broker has been gone for minutes.
+fn runs_only_as_controller(subject: &Subject<'_>, id: i32) -> bool {
+    let voter = subject
+        .quorum()
+        .voters
+        .iter()
+        .find(|voter| voter.key.id.0 == id);
+    let fetch_age_ms = voter.and_then(|voter| voter.fetch_age_ms);
+    let is_fetching = fetch_age_ms.is_some_and(|ms| ms <= STOP_EVIDENCE_MS);
+
+    let down_ms = subject
+        .unchanged_since(id)
+        .map(|time| age_ms(time, subject.as_of));
+    // A broker can take hours to recover its logs after a start.
+    is_fetching && down_ms >= Some(ROLE_CHANGE_MS) && !subject.is_starting(id)
+}
+
+/// An active broker that advertises an address of this one.
+fn heir_of_address(subject: &Subject<'_>, node: NodeId) -> Option<NodeId> {
+    let image = subject.image();
+    let endpoints = &image.broker(node)?.endpoints;
+
+    let mut others = image
+        .brokers()
+        .values()
+        .filter(|other| other.id != node && other.is_active());
+    let heir = others.find(|other| {
+        other.endpoints.iter().any(|theirs| {
+            endpoints
+                .iter()
+                .any(|own| own.host == theirs.host && own.port == theirs.port)
+        })
+    });
+    heir.map(|broker| broker.id)
+}
+
+/// Adds what to do if the broker does not return.
+fn add_retirement(subject: &Subject<'_>, id: i32, lists: &Lists, finding: &mut Finding) {
+    // A reassignment can move only partitions with a leader.
+    let [offline, with_leader @ ..] = lists;
+    let movable = Vec::from_iter(
+        with_leader
+            .iter()
+            .flat_map(|listed| subject.partitions(listed)),
+    );
+    let can_drain = !movable.is_empty() && check_drain(subject.image(), id, &movable).is_ok();
+
+    if can_drain {
+        finding.advice +=
+            " If it was retired, the commands below move its replicas to other brokers.";
+        finding.remedies.push(Action::Drain(id).into());
+    }
+    if can_drain && offline.count > 0 {
+        finding.advice += &format!(" Offline partitions first need a leader: see {DEAD_FOR_GOOD}.");
+    } else if !can_drain {
+        finding.advice += &format!(" If it was retired, see {DEAD_FOR_GOOD}.");
+    }
+}

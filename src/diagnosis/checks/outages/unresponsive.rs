@@ -1,0 +1,47 @@
+//! A broker that keeps its session, but lets its clients wait for seconds.
+
+use kraftd_core::types::format::{age_ms, span};
+use kraftd_core::types::{NodeId, NoteKind};
+
+use crate::checks::table::Check;
+use crate::facts::broker::SlowResponse;
+use crate::facts::meter::WARM_UP_MS;
+use crate::facts::subject::Subject;
+use crate::finding::Finding;
+use crate::remedies::Action;
+
+const ADVICE: &str = "Check its garbage collection log, heap, CPU and disks, and the network path \
+    to it.";
+
+pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
+    subject.facts.brokers.iter().filter_map(|(&id, broker)| {
+        let slow = broker.slow_response.value().copied().flatten()?;
+        let is_reported = subject.concerns(&[id]) && !is_explained(subject, id);
+        is_reported.then(|| finding(id, slow))
+    })
+}
+
+/// Whether the broker is expected to be slow, or has a finding that says more.
+fn is_explained(subject: &Subject<'_>, id: i32) -> bool {
+    let registration = subject.image().broker(NodeId(id));
+    let is_active = registration.is_some_and(|broker| broker.is_active());
+
+    let last_event = subject.timeline.broker_state(id);
+    let is_cold = last_event.is_some_and(|(time, _)| age_ms(time, subject.as_of) < WARM_UP_MS);
+
+    !is_active || is_cold || subject.quorum().has_note(NodeId(id), NoteKind::Sick)
+}
+
+fn finding(id: i32, slow: SlowResponse) -> Finding {
+    let text = format!(
+        "Broker {id} is slow to respond, so its clients wait: a request took {} or more, and {} at \
+         the other brokers.",
+        span(slow.response_ms),
+        span(slow.peers_ms)
+    );
+    Finding {
+        brokers: vec![id],
+        remedies: vec![Action::Inspect(id).into()],
+        ..Finding::of(Check::BrokerUnresponsive, text, ADVICE)
+    }
+}

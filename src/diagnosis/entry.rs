@@ -1,0 +1,105 @@
+//! The problems of one node as one entry, for people. JSON and metrics keep the single findings.
+
+use super::checks::table::Trait;
+use super::finding::{Effect, Finding, Severity};
+
+/// The problems of one node, or one problem that concerns no single node.
+pub struct Entry<'a> {
+    /// In the order of the verdict: the worst first, and causes before their results. Never empty.
+    findings: Vec<&'a Finding>,
+}
+
+/// Each entry has the position of its first problem.
+pub(super) fn group<'a>(problems: impl Iterator<Item = &'a Finding>) -> Vec<Entry<'a>> {
+    let mut entries = Vec::<Entry<'_>>::new();
+    for problem in problems {
+        let node = problem.node();
+        let of_same_node = entries
+            .iter_mut()
+            .find(|entry| node.is_some() && entry.findings[0].node() == node);
+
+        match of_same_node {
+            Some(entry) => entry.findings.push(problem),
+            None => entries.push(Entry {
+                findings: vec![problem],
+            }),
+        }
+    }
+    entries
+}
+
+/// 0 for the most specific findings.
+fn vagueness(finding: &Finding) -> u8 {
+    if finding.absent_since.is_some() {
+        2
+    } else {
+        u8::from(finding.check.has(Trait::Symptom))
+    }
+}
+
+impl<'a> Entry<'a> {
+    pub fn severity(&self) -> Severity {
+        self.findings[0].severity
+    }
+
+    /// The finding that says best what clients notice. They talk to brokers, and not to voters.
+    pub fn lead(&self) -> &'a Finding {
+        let findings = self.findings.iter().copied();
+        let lead = findings.min_by_key(|finding| {
+            let is_past = finding.absent_since.is_some();
+            let is_of_voter = finding.brokers.is_empty();
+            (
+                is_past,
+                is_of_voter,
+                vagueness(finding),
+                finding.effects.is_empty(),
+            )
+        });
+        lead.expect("an entry has a finding")
+    }
+
+    /// What all its findings do to partitions, the worst first.
+    pub fn effects(&self) -> Vec<(&'a Finding, &'a Effect)> {
+        let mut effects = Vec::new();
+        for &finding in &self.findings {
+            effects.extend(finding.effects.iter().map(|effect| (finding, effect)));
+        }
+        effects.sort_by_key(|(_, effect)| effect.condition as usize);
+        effects
+    }
+
+    /// The findings beside [`Self::lead`], the most specific first.
+    pub fn others(&self) -> Vec<&'a Finding> {
+        let lead = self.lead();
+        let mut others = self.findings.clone();
+        others.retain(|finding| !std::ptr::eq(*finding, lead));
+        others.sort_by_key(|finding| vagueness(finding));
+        others
+    }
+
+    /// The findings whose advice the entry gives. The advice for a symptom is a list of guesses, so
+    /// it counts only if nothing more specific is known.
+    pub fn advisers(&self) -> Vec<&'a Finding> {
+        let mut specific = self.findings.clone();
+        specific.retain(|finding| vagueness(finding) == 0);
+
+        if specific.is_empty() {
+            vec![self.lead()]
+        } else {
+            specific
+        }
+    }
+
+    /// The warnings in the advice that the entry leaves out. They guard data, so they stay.
+    pub fn warnings(&self) -> Vec<&'static str> {
+        let mut warnings = Vec::from_iter(self.findings.iter().filter_map(|found| found.warning));
+        let advisers = self.advisers();
+        warnings.retain(|warning| advisers.iter().all(|found| found.warning != Some(warning)));
+        warnings.dedup();
+        warnings
+    }
+
+    pub fn findings(&self) -> &[&'a Finding] {
+        &self.findings
+    }
+}

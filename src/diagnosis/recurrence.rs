@@ -1,0 +1,138 @@
+//! Keeps a problem that comes and goes. Otherwise the page would flip, and no alert with a `for`
+//! clause would ever fire. A problem that has occurred once ends at once.
+
+use std::collections::BTreeMap;
+
+use kraftd_core::types::Timestamp;
+use kraftd_core::types::format::{age_ms, clock};
+
+use super::checks::table::Check;
+use super::facts::subject::Subject;
+use super::facts::timeline::BrokerEvent;
+use super::finding::{Finding, Severity};
+use super::verdict::Verdict;
+
+/// A problem that returns within this time stays until it has been absent for this time.
+const HOLD_MS: u64 = 120_000;
+/// For so long after an election, the voters' views of each other can differ.
+const ELECTION_MS: u64 = 10_000;
+
+const ADVICE: &str = "The problem has returned within 2 minutes, so it counts until it has stayed \
+    away that long. Look for the cause in the node's log.";
+
+/// The problems that a running node has seen lately, by node and name of the check.
+#[derive(Default)]
+pub struct Recurrences {
+    seen: BTreeMap<(i32, &'static str), Occurrence>,
+}
+
+struct Occurrence {
+    last: Finding,
+    last_seen: Timestamp,
+    /// Whether the newest verdict had the problem.
+    is_present: bool,
+    has_returned: bool,
+}
+
+impl Recurrences {
+    /// Call this every few seconds, with the verdict of the whole cluster.
+    pub fn note(&mut self, subject: &Subject<'_>, verdict: &Verdict) {
+        let now = subject.now;
+        let mut earlier = std::mem::take(&mut self.seen);
+        earlier.retain(|_, occurrence| age_ms(occurrence.last_seen, now) < HOLD_MS);
+
+        for problem in verdict.problems() {
+            let Some(node) = problem.node() else {
+                continue;
+            };
+            let key = (node, problem.check.name());
+            // Of several findings with one key, the first is the worst.
+            if !counts(subject, problem) || self.seen.contains_key(&key) {
+                continue;
+            }
+
+            let before = earlier.remove(&key);
+            let occurrence = Occurrence {
+                last: problem.clone(),
+                last_seen: now,
+                is_present: true,
+                has_returned: before.is_some_and(|old| old.has_returned || !old.is_present),
+            };
+            self.seen.insert(key, occurrence);
+        }
+
+        for (key, mut occurrence) in earlier {
+            occurrence.is_present = false;
+            self.seen.insert(key, occurrence);
+        }
+    }
+
+    /// The problems that have returned, worded for a moment at which they are absent.
+    pub fn held(&self, now: Timestamp) -> Vec<Finding> {
+        let held = self.seen.values().filter(|occurrence| {
+            occurrence.has_returned && age_ms(occurrence.last_seen, now) < HOLD_MS
+        });
+        held.map(|occurrence| occurrence.as_absent(now)).collect()
+    }
+}
+
+impl Occurrence {
+    /// Has no effects and no remedies, because their premise does not hold at the moment.
+    fn as_absent(&self, now: Timestamp) -> Finding {
+        let last = &self.last;
+        let text = format!(
+            "A problem comes and goes, and was last seen at {}: {}",
+            clock(self.last_seen, now),
+            last.text
+        );
+        Finding {
+            absent_since: Some(self.last_seen),
+            brokers: last.brokers.clone(),
+            controller: last.controller,
+            topics: last.topics.clone(),
+            ..Finding::new(last.check, last.severity, text, ADVICE)
+        }
+    }
+}
+
+/// Whether the finding is an occurrence of a problem. A rolling restart shows some findings twice
+/// for one node: at its stop and at its start, or at each election.
+fn counts(subject: &Subject<'_>, finding: &Finding) -> bool {
+    let is_observed = finding.absent_since.is_none() && finding.severity < Severity::Unknown;
+    if !is_observed || finding.check == Check::NotReady {
+        return false;
+    }
+
+    match finding.brokers[..] {
+        [id] => !has_shut_down_lately(subject, id),
+        _ => !has_new_leader(subject),
+    }
+}
+
+fn has_shut_down_lately(subject: &Subject<'_>, id: i32) -> bool {
+    let past = subject.timeline.broker(id);
+    let mut events = past.into_iter().flat_map(|past| &past.events);
+    events.any(|(time, event)| {
+        *event == BrokerEvent::BeganShutdown && age_ms(*time, subject.as_of) < HOLD_MS
+    })
+}
+
+fn has_new_leader(subject: &Subject<'_>) -> bool {
+    let node = subject.facts.node.as_ref();
+    node.is_some_and(|node| age_ms(node.status.leader_since, subject.now) < ELECTION_MS)
+}
+
+/// Adds each recurring problem that the rules have not found this time.
+pub(super) fn add_absent(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
+    for held in &subject.facts.recurring {
+        let is_present = findings
+            .iter()
+            .any(|found| found.check == held.check && found.node() == held.node());
+        // Like the other problems of the quorum, that of a voter concerns every question.
+        let is_in_scope = held.brokers.is_empty() || subject.concerns(&held.brokers);
+
+        if is_in_scope && !is_present {
+            findings.push(held.clone());
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! One entry for each node, with advice that fits what was observed.
+
+use kraftd_common::reason::PortSymptom;
+
+use super::*;
+use crate::facts::broker::SlowResponse;
+use crate::facts::report;
+
+fn checks(findings: &[&Finding]) -> Vec<&'static str> {
+    Vec::from_iter(findings.iter().map(|finding| finding.check.name()))
+}
+
+#[test]
+fn specific_cause_replaces_the_advice_for_a_symptom_of_the_same_node() {
+    let mut cluster = Cluster::new("---");
+    cluster.topic("a", &[&[1, 2]]);
+    cluster.topic("b", &[&[1, 3]]);
+    cluster.wait(60);
+    cluster.isr("a", &[1]);
+    cluster.isr("b", &[1]);
+    let slow = SlowResponse {
+        response_ms: 5_000,
+        peers_ms: 1,
+    };
+    cluster.facts.brokers.entry(3).or_default().slow_response = Fact::Known(Some(slow));
+
+    let verdict = cluster.verdict(Scope::Cluster);
+    assert_eq!(verdict.problems().count(), 3);
+    let [third, second] = &verdict.entries()[..] else {
+        panic!("one entry for each broker");
+    };
+    assert_eq!(checks(&second.advisers()), ["replica-lagging"]);
+    assert_eq!(third.lead().check, Check::BrokerUnresponsive);
+    assert_eq!(third.effects().len(), 1);
+    assert_eq!(checks(&third.others()), ["replica-lagging"]);
+    assert_eq!(checks(&third.advisers()), ["broker-unresponsive"]);
+}
+
+#[test]
+fn combined_node_leads_with_its_broker_and_keeps_the_warning_for_its_voter() {
+    let voter = Finding {
+        controller: Some(3),
+        warning: Some("Read its log first."),
+        ..Finding::new(Check::Unreachable, Severity::Critical, "", "")
+    };
+    let broker = Finding {
+        brokers: vec![3],
+        ..Finding::new(Check::BrokerDown, Severity::Degraded, "", "")
+    };
+
+    let entries = entry::group([&voter, &broker].into_iter());
+    assert_eq!(entries.len(), 1);
+    assert_eq!(entries[0].severity(), Severity::Critical);
+    assert_eq!(entries[0].lead().check, Check::BrokerDown);
+    assert_eq!(checks(&entries[0].advisers()), ["broker-down"]);
+    assert_eq!(entries[0].warnings(), ["Read its log first."]);
+
+    // Alone, the finding gives its whole advice, which has the warning.
+    assert!(entry::group([&voter].into_iter())[0].warnings().is_empty());
+}
+
+#[test]
+fn fenced_broker_is_to_be_started_only_if_its_port_refuses() {
+    let rows = [
+        (
+            Some(PortSymptom::Refuses),
+            "Start broker 2 (b2:9092).",
+            "start-broker",
+        ),
+        (
+            Some(PortSymptom::Silent),
+            "The port of broker 2 (b2:9092) accepts",
+            "inspect-broker",
+        ),
+        (
+            Some(PortSymptom::Unreachable),
+            "No connection to broker 2",
+            "start-broker",
+        ),
+        (None, "If broker 2 (b2:9092) has stopped,", "start-broker"),
+    ];
+    for (port, advice, action) in rows {
+        let mut cluster = Cluster::new("--");
+        cluster.change_broker(2, 1, 0);
+        let broker = cluster.facts.brokers.entry(2).or_default();
+        broker.port = port;
+        broker.watched_ms = 1;
+        // The fact reaches a command through the leader's report.
+        let reported = report::encode(&cluster.facts.brokers, 90, None);
+        cluster.facts.brokers = report::decode(&reported, 0..0);
+
+        let found = cluster.finding("broker-down");
+        assert!(found.advice.starts_with(advice), "{}", found.advice);
+        assert_eq!(found.remedies[0].action.name(), action);
+    }
+}
+
+#[test]
+fn combined_node_is_offered_for_unregistering_only_after_minutes() {
+    let mut cluster = Cluster::new("--");
+    let is_offered =
+        |cluster: &Cluster| cluster.finding("broker-down").advice.contains("unregister");
+    cluster.facts.quorum.voters = vec![member(2, 0)];
+
+    cluster.change_broker(2, 1, 0);
+    cluster.wait(299);
+    assert!(!is_offered(&cluster));
+    cluster.wait(1);
+    assert!(is_offered(&cluster));
+
+    // The broker has started, and recovers its logs.
+    cluster.register(2, '-', 29);
+    cluster.wait(1_000);
+    assert!(!is_offered(&cluster));
+}

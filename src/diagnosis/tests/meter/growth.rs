@@ -1,0 +1,59 @@
+//! Disks below the level of the warning that grow fast.
+
+use super::*;
+
+/// 1 % of the disk in 4 s, from 40 % on.
+const STEADY: Model = Model {
+    disks: |at| only_first(at, 40 * GB + at.second * GB / 4, &[]),
+    ..CALM
+};
+
+#[test]
+fn disk_that_is_full_in_minutes_is_a_problem_once_the_growth_is_confirmed() {
+    let mut watch = Watch::new("---");
+    assert_eq!(watch.run(25, &STEADY), NONE);
+    watch.expect(
+        "disk-growing",
+        "If a recent burst goes on, it is full in 3 min",
+    );
+
+    assert_eq!(watch.run(10, &STEADY), ["disk-filling"]);
+    watch.expect("disk-filling", "At the present rate, it is full in 3 min");
+    assert_eq!(
+        watch.cluster.finding("disk-filling").severity,
+        Severity::Critical
+    );
+}
+
+#[test]
+fn command_watches_until_it_has_confirmed_the_growth() {
+    let mut watch = Watch::quick();
+    assert_eq!(watch.run(3, &STEADY), NONE);
+    assert_eq!(watch.wait(), Wait::Long);
+
+    assert_eq!(watch.run(11, &STEADY), ["disk-filling"]);
+    assert!(watch.wait() < Wait::Long);
+}
+
+#[test]
+fn burst_and_growth_that_retention_deletes_are_no_problem() {
+    let burst = Model {
+        disks: |at| {
+            only_first(
+                at,
+                GB + 10 * GB * (at.second - 3).clamp(0, 4) + at.second,
+                &[],
+            )
+        },
+        ..CALM
+    };
+    let sawtooth = Model {
+        disks: |at| only_first(at, 60 * GB + GB * (at.second % 11), &[]),
+        ..CALM
+    };
+
+    for model in [burst, sawtooth] {
+        assert_eq!(Watch::new("---").run(300, &model), NONE);
+        assert_eq!(Watch::quick().run(14, &model), NONE);
+    }
+}
