@@ -5,4 +5,4 @@
 mod shared;
 
 use super::timeout;
-pub(crate) use shared::{Ended, STEP_MAX, Server, run};
+pub(crate) use shared::{Ended, STEP_MAX, Server, hold, run};

@@ -64,14 +64,14 @@ impl Verdict {
         self.coverage.not_covered
     }
 
-    /// `3 checks were skipped`. `None` if none was, or if a finding says what is unknown.
+    /// Counts the checks that lack facts. `None` if a finding already says what is unknown.
     pub fn skipped_line(&self) -> Option<String> {
         if self.gaps.is_empty() {
             return None;
         }
         let total = self.unchecked.len();
         let verb = form(total, "was", "were");
-        Some(format!("{} {verb} skipped", count(total, "check")))
+        Some(format!("{} {verb} skipped or incomplete", count(total, "check")))
     }
 
     /// What works.
