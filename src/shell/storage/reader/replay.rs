@@ -25,16 +25,49 @@ pub enum Target {
     Time(Timestamp),
 }
 
+/// Which records a replay takes from the log and not from a checkpoint, as far as the log has them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reach {
+    /// Those from this point on.
+    Since(Target),
+    /// Those of the last `ms` of the log. To get them, the replay starts at most `extra_records`
+    /// before the newest checkpoint.
+    Last { ms: i64, extra_records: i64 },
+}
+
+impl From<Target> for Reach {
+    fn from(since: Target) -> Self {
+        Self::Since(since)
+    }
+}
+
+impl Reach {
+    /// The base to start with. All of `usable` lead to the target.
+    fn choose<'a>(self, mut usable: Vec<Base<'a>>, log: &Survey) -> Option<Base<'a>> {
+        let since = match self {
+            Self::Since(since) => since,
+            Self::Last { ms, extra_records } => {
+                let newest = *usable.iter().max_by_key(|base| base.id())?;
+                usable.retain(|base| newest.first.0 - base.first.0 <= extra_records);
+                Target::Time(Timestamp(newest.end_time(log).0.saturating_sub(ms)))
+            }
+        };
+
+        let early = usable.iter().filter(|base| base.precedes(since));
+        let oldest = usable.iter().min_by_key(|base| base.id());
+        early.max_by_key(|base| base.id()).or(oldest).copied()
+    }
+}
+
 impl Source {
     /// The metadata records that lead to `target`, from the newest checkpoint that helps.
     pub fn replay(&self, target: Target) -> Result<Replay<'_>> {
-        Replay::new(self, Target::Newest, target)
+        self.replay_since(Target::Newest, target)
     }
 
-    /// Like [`Self::replay`], but the records from `since` on come from the log, as far as that
-    /// reaches back.
-    pub fn replay_since(&self, since: Target, target: Target) -> Result<Replay<'_>> {
-        Replay::new(self, since, target)
+    /// Like [`Self::replay`], but the records within `reach` come from the log.
+    pub fn replay_since(&self, reach: impl Into<Reach>, target: Target) -> Result<Replay<'_>> {
+        Replay::new(self, reach.into(), target)
     }
 }
 
@@ -44,6 +77,8 @@ pub struct Step {
     /// The offset to replay it at: its own in the log, the last offset that the checkpoint covers
     /// for records of a checkpoint.
     pub offset: Offset,
+    /// The time of the batch with that offset.
+    pub time: Timestamp,
     pub record: VersionedRecord,
 }
 
@@ -70,6 +105,13 @@ impl Base<'_> {
             Target::Offset(offset) => id.offset <= offset,
             Target::Time(time) => covers < time,
         })
+    }
+
+    /// The time of the last batch of its run, or else that of its checkpoint.
+    fn end_time(&self, log: &Survey) -> Timestamp {
+        let of_log = self.run.map(|at| log.runs[at].times.1);
+        let of_checkpoint = self.checkpoint.map(|(_, _, covers)| covers);
+        of_log.or(of_checkpoint).unwrap_or_default()
     }
 
     /// The first offset after its checkpoint, and the time there.
@@ -147,6 +189,7 @@ fn at_time(bases: &[Base<'_>], log: &Survey, time: Timestamp) -> Option<Offset> 
 pub struct Replay<'a> {
     checkpoint: Option<OffsetAndEpoch>,
     last: Offset,
+    end_time: Timestamp,
     oldest: Option<(Offset, Timestamp)>,
     skipped: Vec<StorageFault>,
     damage: Option<Box<Damage>>,
@@ -164,7 +207,7 @@ pub struct Replay<'a> {
 }
 
 impl<'a> Replay<'a> {
-    fn new(source: &'a Source, since: Target, target: Target) -> Result<Self> {
+    fn new(source: &'a Source, reach: Reach, target: Target) -> Result<Self> {
         let time = match target {
             Target::Time(time) => Some(time),
             _ => None,
@@ -179,13 +222,12 @@ impl<'a> Replay<'a> {
         };
         let leads = |it: &&Base<'_>| wanted.is_some_and(|at| it.first <= at && at <= it.last);
         let oldest = bases.iter().filter(leads).min_by_key(|base| base.id());
-        let early = bases.iter().filter(leads).filter(|it| it.precedes(since));
-        let base = early.max_by_key(|base| base.id()).or(oldest);
+        let base = reach.choose(bases.iter().filter(leads).copied().collect(), &log);
         let is_empty = bases.is_empty() && log.runs.is_empty() && skipped.is_empty();
         match (base, wanted) {
             (Some(base), Some(wanted)) => Ok(Self {
                 oldest: oldest.and_then(|it| it.start(&log)),
-                ..Self::start(source, &log, Some(*base), wanted, skipped)
+                ..Self::start(source, &log, Some(base), wanted, skipped)
             }),
             _ if target == Target::Newest && is_empty => {
                 Ok(Self::start(source, &log, None, Offset(-1), skipped))
@@ -219,6 +261,7 @@ impl<'a> Replay<'a> {
         Self {
             checkpoint: checkpoint.map(|(_, id, _)| id),
             last,
+            end_time: base.map(|base| base.end_time(log)).unwrap_or_default(),
             oldest: None,
             skipped,
             damage,
@@ -241,6 +284,11 @@ impl<'a> Replay<'a> {
     /// The last offset that is replayed, inclusive; -1 when there are no records.
     pub const fn last_offset(&self) -> Offset {
         self.last
+    }
+
+    /// The time at which the log ends, even if the target is earlier.
+    pub const fn end_time(&self) -> Timestamp {
+        self.end_time
     }
 
     /// The first offset from which the log leads to the target, and the time there.
@@ -349,8 +397,13 @@ impl<'a> Replay<'a> {
             if offset > self.last {
                 continue;
             }
+            let time = self.newest.map(|(_, time)| time).unwrap_or_default();
             match VersionedRecord::decode(raw.value.as_deref().unwrap_or_default()) {
-                Ok(record) => steps.push(Step { offset, record }),
+                Ok(record) => steps.push(Step {
+                    offset,
+                    time,
+                    record,
+                }),
                 Err(fault) => {
                     return Err(invalid(format!("record at offset {}: {fault}", raw.offset)));
                 }
