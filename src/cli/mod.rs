@@ -44,6 +44,7 @@ mod report;
 mod start;
 mod state;
 mod status;
+mod status_changes;
 mod status_text;
 mod storage_tool;
 mod terminal;

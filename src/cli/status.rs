@@ -11,6 +11,7 @@ use super::collect::{Collector, Extent, Wanted};
 use super::ignore::IgnoreArgs;
 use super::terminal::Text;
 use super::{report, status_text};
+use crate::observer::metadata::client_changes::RecentChanges;
 
 /// The keys of `--json`, for `kraftd help json`.
 pub(super) const JSON: &str = "\
@@ -30,6 +31,9 @@ kraftd status --json: the document of /api/v1/status; times are ISO-8601
   explanations           with --topic: {partition, state, since, sinceExact, after, text,
                          replicas: {broker, text}, remedies: {text, command, action, mayLose}}
   sharedRemedies         one command for several of them: the keys of remedies, and partitions
+  recentChanges          those of the last 30 minutes that can break clients; null without the log
+    changes, more        the newest three as {offset, time, type, path, text}; how many others
+    since, complete      all changes after this time are known; whether that covers 30 minutes
   reasons                the findings without advice, and their effects: {severity, text, command}
   brokers, topics, partitions   counts of the whole cluster: total, fenced, and as in affected
   accepted               {check, severity, text} of the findings that --ignore has taken out
@@ -111,14 +115,17 @@ pub(super) fn run(args: &StatusArgs) -> anyhow::Result<ExitCode> {
         .iter()
         .for_each(|note| report::note(note));
 
+    let changes = collector.changes.recent(&seen, subject.scope);
     let connection = collector.remote.connection();
     let subject = Some(&subject).filter(|_| seen.cluster.source.has_metadata());
     let text = if args.json {
-        let source = seen.source_keys();
+        let mut source = seen.source_keys();
+        source["recentChanges"] = changes.as_ref().map(RecentChanges::json).into();
         let counts = subject.map(|subject| subject.counts);
         kraftd_diagnosis::json::document(&verdict, counts, &connection, &source).line()
     } else {
-        status_text::text(Text::for_stdout(), &verdict, subject, &connection).into()
+        let out = Text::for_stdout();
+        status_text::text(out, &verdict, subject, changes.as_ref(), &connection).into()
     };
     let code = match verdict.severity() {
         Severity::Critical | Severity::Degraded => 2,

@@ -7,7 +7,9 @@ use kraftd_diagnosis::remedies::{Bootstrap, Connection, Shared};
 use kraftd_diagnosis::stop::survival;
 use kraftd_diagnosis::{Check, Effect, Entry, Finding, Scope, Severity, Subject, Verdict};
 
+use super::status_changes;
 use super::terminal::Text;
+use crate::observer::metadata::client_changes::RecentChanges;
 
 /// The answers of a healthy cluster to frequent questions that no advice answers.
 fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
@@ -47,6 +49,7 @@ pub(super) fn text(
     out: Text,
     verdict: &Verdict,
     subject: Option<&Subject<'_>>,
+    changes: Option<&RecentChanges>,
     connection: &Connection,
 ) -> String {
     let bootstrap = Bootstrap::In(subject.map(Subject::image), connection);
@@ -56,7 +59,7 @@ pub(super) fn text(
         subject,
         bootstrap,
     };
-    report.answer();
+    report.answer(changes);
     report.explanations();
     report.advice();
     report.out.out
@@ -74,7 +77,7 @@ fn is_prominent(finding: &&Finding) -> bool {
 }
 
 impl Report<'_> {
-    fn answer(&mut self) {
+    fn answer(&mut self, changes: Option<&RecentChanges>) {
         let (verdict, subject) = (self.verdict, self.subject);
         for entry in verdict.entries() {
             self.entry(&entry);
@@ -108,6 +111,9 @@ impl Report<'_> {
         );
         if !notes.is_empty() {
             self.out.prose(0, &notes.join(" "));
+        }
+        if let Some((changes, subject)) = changes.zip(subject) {
+            status_changes::write(&mut self.out, changes, subject.now);
         }
         self.coverage();
         for found in verdict.findings().iter().filter(is_prominent) {

@@ -15,7 +15,8 @@ use super::remedies::{Bootstrap, Connection, Shared};
 use super::verdict::Verdict;
 use crate::json_stream::Json;
 
-/// `source` has the keys that describe the source, as far as the caller knows them.
+/// `source` has the keys that describe the source and its recent changes, as far as the caller
+/// knows them.
 pub fn document<'a>(
     verdict: &'a Verdict,
     counts: Option<&'a Counts>,
@@ -77,6 +78,7 @@ pub fn document<'a>(
         "truncated": lists.any(Listed::is_cut),
         "explanations": null,
         "sharedRemedies": shared(verdict, at),
+        "recentChanges": source["recentChanges"],
         "accepted": Value::from_iter(verdict.accepted.iter().map(accepted)),
         "mode": verdict.mode.as_ref().map(ToString::to_string),
         "checked": verdict.coverage.checked,

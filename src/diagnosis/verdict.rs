@@ -71,7 +71,10 @@ impl Verdict {
         }
         let total = self.unchecked.len();
         let verb = form(total, "was", "were");
-        Some(format!("{} {verb} skipped or incomplete", count(total, "check")))
+        Some(format!(
+            "{} {verb} skipped or incomplete",
+            count(total, "check")
+        ))
     }
 
     /// What works.

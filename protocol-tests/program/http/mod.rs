@@ -10,6 +10,7 @@ mod logins;
 mod maintenance;
 mod page;
 mod permission;
+mod recent_changes;
 mod recurring;
 mod source;
 mod status;

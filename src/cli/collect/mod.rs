@@ -25,6 +25,7 @@ use super::addresses::SourceArgs;
 use super::past::Past;
 use super::remote::{self, Remote};
 use super::{progress, report};
+use crate::observer::metadata::change_log::ChangeLog;
 use crate::observer::metadata::observation::{Metadata, Observation};
 
 /// What a command needs besides the present metadata and the answers of the controllers.
@@ -48,6 +49,8 @@ struct Detour {
 
 pub(super) struct Collector<'a> {
     pub(super) remote: Remote,
+    /// From the last log that was read, if the history is wanted.
+    pub(super) changes: ChangeLog,
     path: Option<&'a Path>,
     wanted: Wanted,
     session: Option<BrokerSession>,
@@ -69,6 +72,7 @@ impl<'a> Collector<'a> {
     pub(super) fn new(source: &'a SourceArgs, wanted: Wanted) -> Self {
         Self {
             remote: Remote::new(&source.fetch),
+            changes: ChangeLog::default(),
             path: source.path(),
             wanted,
             session: None,
@@ -183,7 +187,7 @@ impl<'a> Collector<'a> {
         }
     }
 
-    fn of_log(&self, mut facts: ClusterFacts, past: Past) -> Result<Observation, Failure> {
+    fn of_log(&mut self, mut facts: ClusterFacts, past: Past) -> Result<Observation, Failure> {
         facts.source.lacks_records = past.lacks_records;
         facts.source.unknown_level = past.unknown_level;
         facts.source.offset = Some(past.provenance.offset);
@@ -193,6 +197,8 @@ impl<'a> Collector<'a> {
                 strays: strays::list(path)?,
             };
         }
+
+        self.changes = past.changes;
         let metadata = Metadata {
             provenance: past.provenance,
             timeline: Arc::new(past.timeline),

@@ -16,6 +16,8 @@ use super::query::Query;
 use super::reader::Reader;
 use super::response::{self, Error, Response};
 use super::workers::Workers;
+use crate::observer::metadata::client_changes::RecentChanges;
+use crate::observer::metadata::live::Live;
 use crate::observer::metadata::{Provenance, iso_time};
 
 fn probe(body: &Value) -> Response {
@@ -48,7 +50,12 @@ pub(super) fn ready(reader: Option<&Reader>, starting: String) -> Response {
 }
 
 /// `/api/v1/status`
-pub(super) fn status(facts: &Facts, query: &Query, downloads: &Workers) -> Result<Response, Error> {
+pub(super) fn status(
+    facts: &Facts,
+    live: &Live,
+    query: &Query,
+    downloads: &Workers,
+) -> Result<Response, Error> {
     let scope = match (query.get("topic"), query.read("broker", str::parse)?) {
         (None, None) => Scope::Cluster,
         (Some(name), None) => Scope::Topic(name),
@@ -63,15 +70,18 @@ pub(super) fn status(facts: &Facts, query: &Query, downloads: &Workers) -> Resul
     if let Some(sentence) = subject.why_invalid() {
         return Err(Error::not_found(sentence));
     }
-    let (status, mut source) = (&facts.status, facts.seen.source_keys());
+
+    let status = &facts.status;
+    let changes = facts.recent_changes(live, scope);
+    let mut source = facts.seen.source_keys();
     source["nodeId"] = status.node_id.0.into();
     source["started"] = iso_time(status.started).into();
     source["state"] = status.role.as_str().into();
     source["ready"] = facts.seen.why_not_ready().is_none().into();
-    let (verdict, counts) = (
-        diagnose(&subject, &facts.acceptance),
-        Arc::clone(&facts.seen.metadata.counts),
-    );
+    source["recentChanges"] = changes.as_ref().map(RecentChanges::json).into();
+
+    let verdict = diagnose(&subject, &facts.acceptance);
+    let counts = Arc::clone(&facts.seen.metadata.counts);
     document::respond(downloads, move |out| {
         kraftd_diagnosis::json::document(&verdict, Some(&counts), Connection::UNKNOWN, &source)
             .write_line(out)

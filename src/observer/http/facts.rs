@@ -5,10 +5,14 @@ use std::sync::Arc;
 use kraftd_core::controller::Settings;
 use kraftd_core::node::Status;
 use kraftd_core::types::NodeId;
+use kraftd_diagnosis::Scope;
 use kraftd_diagnosis::acceptance::Acceptance;
 use kraftd_diagnosis::access::{Answer, Question};
 use kraftd_shell::net::Expiry;
 
+use crate::observer::metadata::change_log::ChangeLog;
+use crate::observer::metadata::client_changes::RecentChanges;
+use crate::observer::metadata::live::Live;
 use crate::observer::metadata::observation::Observation;
 
 pub(super) struct Facts {
@@ -24,6 +28,11 @@ impl Facts {
     pub(super) fn implementation(&self, id: NodeId) -> Option<&'static str> {
         let is_kraftd = *self.status.is_kraftd.get(&id)?;
         Some(if is_kraftd { "kraftd" } else { "Java" })
+    }
+
+    /// The changes to show beside the verdict. `None` with broker access only.
+    pub(super) fn recent_changes(&self, live: &Live, scope: Scope<'_>) -> Option<RecentChanges> {
+        ChangeLog::of_node(live.recent(), self.status.started).recent(&self.seen, scope)
     }
 
     /// What the question leaves open comes from this node's authorizer.

@@ -184,7 +184,7 @@ impl Service {
                 let first = query.pairs().next();
                 let workers = first.map_or(&self.monitoring, |_| &self.images);
                 let downloads = self.downloads.clone();
-                let work = move || api::status(&facts(reader.now()), &query, &downloads);
+                let work = move || api::status(&facts(reader.now()), &live, &query, &downloads);
                 workers.run(work).await?
             }
             "/api/v1/access" => {

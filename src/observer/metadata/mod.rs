@@ -11,7 +11,9 @@
 pub mod burst;
 pub mod causes;
 pub mod change;
+pub mod change_log;
 pub mod changes;
+pub mod client_changes;
 pub mod feed;
 pub mod follower;
 pub mod history;
@@ -25,6 +27,7 @@ pub mod past;
 pub mod recent;
 pub mod refreshed;
 pub mod rehearsal;
+mod scanner;
 pub mod secrets;
 pub mod series;
 #[cfg(test)]

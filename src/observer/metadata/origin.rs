@@ -69,7 +69,7 @@ impl Origin {
         self.read_past(|path| past::load_past_levels(path, self.end(), progress))
     }
 
-    /// The same with [`Past::timeline`].
+    /// The same with [`Past::timeline`] and [`Past::changes`].
     pub fn load_with_timeline(&self, progress: Progress<'_>) -> Result<Past, Failure> {
         self.read_past(|path| {
             let until = self.committed().map_or(Offset(i64::MAX), Offset::next);
@@ -77,7 +77,7 @@ impl Origin {
             let (past, guess) = std::thread::scope(|scope| {
                 let read = || timeline::read(path, until).ok();
                 let reader = std::thread::Builder::new().spawn_scoped(scope, read);
-                let past = past::load_past_levels(path, self.end(), progress);
+                let past = past::load_with_changes(path, self.end(), progress);
                 (past, reader.ok().and_then(|it| it.join().ok()?))
             });
             let past = past?;

@@ -17,10 +17,12 @@ use kraftd_shell::storage::listing::{Location, checkpoint_name};
 use kraftd_shell::storage::named::NamedPath;
 pub use kraftd_shell::storage::reader::Target;
 use kraftd_shell::storage::reader::{
-    DamageKind, Replay, Role, Source, SourceKind, Step, read_ahead,
+    DamageKind, Reach, Replay, Role, Source, SourceKind, Step, read_ahead,
 };
 use kraftd_shell::storage::recovery::recorded_loss::RecordedLoss;
 
+use super::change_log::{ChangeLog, WINDOW_MS};
+use super::scanner::ChangeScanner;
 use super::{Provenance, iso_time};
 
 /// Where to stop.
@@ -177,6 +179,8 @@ pub struct Past {
     pub unknown_level: Option<String>,
     /// Ends at the image. Empty unless it was requested, and the log reaches that offset.
     pub timeline: Timeline,
+    /// Ends at the image. Empty unless the timeline was requested.
+    pub changes: ChangeLog,
 }
 
 impl Past {
@@ -228,9 +232,51 @@ pub(super) fn load_past_levels(
     At(target): At,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Past, Failure> {
+    load_diagnosed(path, Target::Newest.into(), target, |replay| {
+        replay_all(path.name, replay, progress, |_, _| ())
+    })
+}
+
+/// [`load_past_levels`] with [`Past::changes`], from the same replay.
+pub(super) fn load_with_changes(
+    path: NamedPath<'_>,
+    At(target): At,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<Past, Failure> {
+    /// A quiet cluster writes 7,200 records between its hourly snapshots. Replaying this many adds
+    /// a few percent to the time for a million partitions.
+    const EXTRA_RECORDS_MAX: i64 = 15_000;
+
+    let reach = Reach::Last {
+        ms: WINDOW_MS,
+        extra_records: EXTRA_RECORDS_MAX,
+    };
+    let mut changes = ChangeLog::default();
+    let mut load = |reach| {
+        load_diagnosed(path, reach, target, |replay| {
+            let mut scanner = ChangeScanner::of(replay);
+            let scan = |image: &Image, step: &Step| scanner.scan(image, step);
+            let replayer = replay_all(path.name, replay, progress, scan)?;
+            changes = scanner.finish();
+            Ok(replayer)
+        })
+    };
+
+    // A bad record before the newest snapshot must not cost the verdict.
+    let past = load(reach).or_else(|_| load(Target::Newest.into()))?;
+    Ok(Past { changes, ..past })
+}
+
+/// [`load_with`] that also sets [`Past::unknown_level`].
+fn load_diagnosed(
+    path: NamedPath<'_>,
+    reach: Reach,
+    target: Target,
+    read: impl FnOnce(&mut Replay<'_>) -> Result<Replayer, Failure>,
+) -> Result<Past, Failure> {
     let mut unknown_level = None;
-    let past = load_with(path, Target::Newest, target, |replay| {
-        let replayer = replay_all(path.name, replay, progress)?;
+    let past = load_with(path, reach, target, |replay| {
+        let replayer = read(replay)?;
         unknown_level = replayer
             .incomplete()
             .and_then(|skipped| skipped.reasons.last().cloned());
@@ -245,7 +291,7 @@ pub(super) fn load_past_levels(
 /// [`load`] with the image that `read` builds; see [`Source::replay_since`].
 pub(super) fn load_with(
     path: NamedPath<'_>,
-    since: Target,
+    reach: impl Into<Reach>,
     target: Target,
     read: impl FnOnce(&mut Replay<'_>) -> Result<Image, Failure>,
 ) -> Result<Past, Failure> {
@@ -254,7 +300,7 @@ pub(super) fn load_with(
     let mark = commit_file::read(&location.partition.join(COMMIT_FILE));
     let mark = mark.ok().flatten().map(|mark| mark.commit.offset);
     let source = Source::open(path)?;
-    let mut replay = source.replay_since(since, target)?;
+    let mut replay = source.replay_since(reach, target)?;
     let image = read(&mut replay)?;
     let mut provenance = Provenance {
         offset: replay.last_offset(),
@@ -314,6 +360,7 @@ pub(super) fn load_with(
         cluster: cluster_id(&location),
         lacks_records,
         timeline: Timeline::default(),
+        changes: ChangeLog::default(),
         unknown_level: None,
     };
     past.add_recorded_loss(&source, target);
@@ -332,10 +379,12 @@ struct Decoded {
     done_bytes: u64,
 }
 
+/// `inspect` gets each record, except for most new partitions, with the image before it.
 fn replay_all(
     name: &Path,
     replay: &mut Replay<'_>,
     progress: &mut dyn FnMut(u64, u64),
+    mut inspect: impl FnMut(&Image, &Step),
 ) -> Result<Replayer, Failure> {
     /// Few enough for the processor's cache, and enough for rare handovers between the threads.
     const STEPS_MAX: usize = 1_024;
@@ -355,7 +404,10 @@ fn replay_all(
         let replayed = replayer.in_runs(
             &decoded.steps,
             |step| Some((&step.record.record, step.offset)),
-            |replayer, step| replayer.record(&step.record.record, step.offset),
+            |replayer, step| {
+                inspect(replayer.image(), step);
+                replayer.record(&step.record.record, step.offset)
+            },
         );
         replayed.map_err(|bad| {
             FailureKind::Unreadable.with(format!(

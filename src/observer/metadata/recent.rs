@@ -128,6 +128,13 @@ impl Recent {
         events
     }
 
+    /// The events that are not changes of partitions, the oldest first.
+    pub fn without_partitions(&self) -> Vec<Arc<Event>> {
+        let kept = self.lock();
+        let [(others, _), _] = &kept.rings;
+        others.iter().cloned().collect()
+    }
+
     /// The events after `offset`, the oldest first, and whether none is missing.
     pub fn after(&self, offset: Offset) -> (Vec<Arc<Event>>, bool) {
         let kept = self.lock();

@@ -10,6 +10,7 @@ mod lists;
 mod nodes;
 mod partitions;
 mod parts;
+mod recent_changes;
 mod timeline;
 mod topics;
 mod verdict;

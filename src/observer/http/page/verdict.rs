@@ -10,6 +10,7 @@ use kraftd_diagnosis::{Check, Effect, Entry, Finding, Scope, Severity, Subject, 
 use maud::{Markup, html};
 
 use super::parts::{Page, ago, command, prose, state};
+use super::recent_changes;
 
 const PROBLEMS_MAX: usize = 5;
 const ADVICE_MAX: usize = 30;
@@ -49,6 +50,7 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
             @for found in verdict.findings().iter().filter(|found| is_prominent(found)) {
                 p.unchecked { (state(Severity::Degraded, &found.text)) " " (prose(&found.advice)) }
             }
+            (recent_changes::list(page, Scope::Cluster))
             (advice(page, verdict))
             @if let Some(line) = verdict.mode_line() { p.unchecked.dim { (line) } }
             @if let Some(line) = verdict.accepted_line() { p.unchecked.dim { (line) } }
@@ -236,6 +238,7 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
                 }
             }
         }
+        (recent_changes::list(page, scope))
         (advice(page, &verdict))
         @if matches!(scope, Scope::Topic(_)) { (coverage(&verdict)) }
     }

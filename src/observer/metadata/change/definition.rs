@@ -12,7 +12,7 @@ use crate::observer::metadata::secrets::is_secret_config;
 const ASSIGNMENT_BYTES_MAX: usize = 120_000;
 
 /// What `kafka-topics.sh --create` needs.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Definition {
     pub id: Uuid,
     /// Whether a reassignment ran, which also changes the order of the replicas.
@@ -36,6 +36,21 @@ impl Definition {
         let configs = self.configs.iter().map(|(key, it)| key.len() + it.len());
         let configs = configs.chain(self.unknown_keys.iter().map(String::len));
         self.assignment.as_ref().map_or(0, String::len) + configs.sum::<usize>()
+    }
+
+    /// Only the id, the number of partitions and the brokers, which is much faster.
+    pub(in crate::observer::metadata) fn outline(topic: TopicRef<'_>) -> Self {
+        let mut brokers = BTreeSet::new();
+        for (_, partition) in topic.partitions() {
+            brokers.extend(partition.replicas());
+        }
+
+        Self {
+            id: topic.id(),
+            partitions: topic.partition_count(),
+            brokers,
+            ..Self::default()
+        }
     }
 
     pub(in crate::observer::metadata) fn of(topic: TopicRef<'_>) -> Self {

@@ -1,6 +1,7 @@
 //! The tree of a small image: names, paths, masking, and errors for unknown paths.
 
 mod changes;
+mod client_changes;
 mod history;
 mod recorded_loss;
 mod views;

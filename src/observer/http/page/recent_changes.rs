@@ -1,0 +1,38 @@
+//! The recent changes that can break clients, as `kraftd status` lists them.
+
+use kraftd_diagnosis::Scope;
+use maud::{Markup, html};
+
+use super::parts::{Page, ago};
+use crate::observer::metadata::client_changes::summary;
+
+/// Nothing if the whole window is known to have no such change, or without the metadata log.
+pub(super) fn list(page: &Page<'_>, scope: Scope<'_>) -> Markup {
+    let Some(changes) = page.facts.recent_changes(&page.reader.live, scope) else {
+        return Markup::default();
+    };
+
+    let now = page.facts.seen.now;
+    let limit = changes.limit(now);
+    if changes.shown.is_empty() {
+        return html! { @if let Some(limit) = limit { p.unchecked.dim { (limit) } } };
+    }
+
+    html! {
+        ul #recent.findings.box aria-label="Recent changes" {
+            li {
+                p {
+                    b { "Recent changes that can affect clients" } " "
+                    a href=(page.to("changes").link()) {
+                        @if let Some(more) = changes.more() { (more) " in the history" }
+                        @else { "Show the history" }
+                    }
+                }
+                @for event in &changes.shown {
+                    p { (summary(&event.change)) " " span.dim { (ago(event.time, now)) } }
+                }
+                @if let Some(limit) = limit { p.dim { (limit) } }
+            }
+        }
+    }
+}

@@ -1,0 +1,281 @@
+//! The recent changes that can break clients, which `status` shows below its verdict.
+//!
+//! A running node takes them from its [`Recent`] events. A command finds them during its replay,
+//! with a [`ChangeScanner`](super::scanner::ChangeScanner).
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
+use kraftd_core::image::{Acl, ConfigResource, configs};
+use kraftd_core::keys::TOPIC_KEYS;
+use kraftd_core::types::features::ELR_VERSION;
+use kraftd_core::types::format::{clock, number};
+use kraftd_core::types::{Timestamp, quote};
+use kraftd_diagnosis::Scope;
+use serde_json::{Value, json};
+
+use super::change::{Change, ConfigChange, ConfigKind, Style};
+use super::change_log::{ACL_DENY, ChangeLog, WINDOW_MS, is_bookkeeping};
+use super::feed::Event;
+use super::observation::Observation;
+use super::recent::Recent;
+use super::{iso_time, names};
+
+/// More lines would bury the verdict; `kraftd history` has the rest.
+const SHOWN_MAX: usize = 3;
+
+impl ChangeLog {
+    /// The events that a node keeps. `started` is the start of its process.
+    pub fn of_node(recent: &Recent, started: Timestamp) -> Self {
+        let events = recent.without_partitions();
+
+        let before_start = match recent.start() {
+            Some(start) if start.offset.0 == 0 => None,
+            Some(start) => Some(start.time),
+            // The node has not read the log from before its start.
+            None => Some(started),
+        };
+        let last_gap = events
+            .iter()
+            .rfind(|event| matches!(event.change, Change::Gap(..)));
+        let missing_until = before_start.max(last_gap.map(|gap| gap.time));
+
+        Self {
+            events,
+            missing_until,
+        }
+    }
+
+    /// The changes to show beside a verdict about `seen`. `None` without the metadata log.
+    pub fn recent(&self, seen: &Observation, scope: Scope<'_>) -> Option<RecentChanges> {
+        let position = seen.position()?;
+
+        // A node's events can be ahead of the image that the verdict is about.
+        let applied = self
+            .events
+            .partition_point(|event| event.offset <= position.offset);
+        Some(RecentChanges::select(
+            &self.events[..applied],
+            self.missing_until,
+            scope,
+            seen.subject().as_of,
+        ))
+    }
+}
+
+/// The changes within [`WINDOW_MS`] that can break clients.
+#[derive(Clone, Debug)]
+pub struct RecentChanges {
+    /// The newest first.
+    pub shown: Vec<Arc<Event>>,
+    /// The number of those that are known, but not shown.
+    more: usize,
+    /// All changes after this time are known.
+    since: Timestamp,
+    /// Whether `since` is the start of the window.
+    is_complete: bool,
+}
+
+impl RecentChanges {
+    /// Selects from `events`, of which the oldest is first. The window ends at `end`.
+    pub(super) fn select(
+        events: &[Arc<Event>],
+        missing_until: Option<Timestamp>,
+        scope: Scope<'_>,
+        end: Timestamp,
+    ) -> Self {
+        let window_start = Timestamp(end.0.saturating_sub(WINDOW_MS));
+        let since = missing_until.map_or(window_start, |time| time.max(window_start));
+
+        // The controller adjusts `min.insync.replicas` in the batch that enables ELR.
+        let elr_times: BTreeSet<Timestamp> = events
+            .iter()
+            .filter(|event| is_of_elr_feature(&event.change))
+            .map(|event| event.time)
+            .collect();
+        let is_for_elr =
+            |event: &Event| is_of_broker_min_isr(&event.change) && elr_times.contains(&event.time);
+
+        let mut selected = events.iter().rev().filter(|event| {
+            event.time >= window_start
+                && can_break_clients(&event.change)
+                && !is_for_elr(event)
+                && concerns(&event.change, scope)
+        });
+        let shown = selected.by_ref().take(SHOWN_MAX).cloned().collect();
+
+        Self {
+            shown,
+            more: selected.count(),
+            since,
+            is_complete: since == window_start,
+        }
+    }
+
+    /// "2 more", if not all changes are shown.
+    pub fn more(&self) -> Option<String> {
+        if self.more == 0 {
+            return None;
+        }
+
+        let bound = if self.is_complete { "" } else { "at least " };
+        Some(format!("{bound}{} more", number(self.more)))
+    }
+
+    /// A sentence if the window was cut short.
+    pub fn limit(&self, now: Timestamp) -> Option<String> {
+        if self.is_complete {
+            return None;
+        }
+
+        let since = clock(self.since, now);
+        if self.shown.is_empty() {
+            Some(format!(
+                "Recent changes: none since {since}; earlier ones may be missing."
+            ))
+        } else {
+            Some(format!("Changes before {since} may be missing."))
+        }
+    }
+
+    /// The value of `recentChanges` in the status document.
+    pub fn json(&self) -> Value {
+        let changes = self.shown.iter().map(|event| {
+            json!({
+                "offset": event.offset.0,
+                "time": iso_time(event.time),
+                "type": event.change.kind(),
+                "path": event.change.path(),
+                "text": summary(&event.change),
+            })
+        });
+
+        json!({
+            "changes": Value::from_iter(changes),
+            "more": self.more,
+            "since": iso_time(self.since),
+            "complete": self.is_complete,
+        })
+    }
+}
+
+fn can_break_clients(change: &Change) -> bool {
+    match change {
+        Change::Acl(_, acl) => {
+            let is_denial = |added: &Acl| added.permission_type == ACL_DENY;
+            acl.after.as_ref().is_none_or(is_denial)
+        }
+        // After the removal of a quota, a lower default can apply.
+        Change::Quota(..) => true,
+        Change::Scram(_, credential) => credential.before.is_some(),
+        Change::Topic(_, topic) => topic.before.is_some(),
+        Change::Config(config) => {
+            // kraftd removes the configs of a deleted topic with separate records.
+            let lacks_topic = config.resource.kind == configs::TOPIC && config.topic_id.is_none();
+            config.kind != ConfigKind::WithTopic && !lacks_topic && !is_bookkeeping(&config.key)
+        }
+        _ => false,
+    }
+}
+
+fn is_of_elr_feature(change: &Change) -> bool {
+    matches!(change, Change::Feature(name, _) if name == ELR_VERSION)
+}
+
+fn is_of_broker_min_isr(change: &Change) -> bool {
+    matches!(change, Change::Config(config)
+        if config.resource.kind == configs::BROKER && config.key == MIN_ISR)
+}
+
+/// As the filters of `kraftd history`, plus the cluster-wide defaults that apply to the scope.
+fn concerns(change: &Change, scope: Scope<'_>) -> bool {
+    let default_key = match change {
+        Change::Config(config) if config.resource == ConfigResource::all_brokers() => {
+            Some(config.key.as_str())
+        }
+        _ => None,
+    };
+
+    match scope {
+        Scope::Cluster => true,
+        Scope::Topic(name) => {
+            change.is_about_topic(name) || default_key.is_some_and(is_topic_default)
+        }
+        Scope::Broker(id) => change.is_about_broker(id) || default_key.is_some(),
+    }
+}
+
+/// Whether topics inherit this broker config.
+fn is_topic_default(key: &str) -> bool {
+    TOPIC_KEYS
+        .iter()
+        .any(|known| known.fallbacks.contains(&key))
+}
+
+/// A change in few words. Names from the cluster are escaped, and cut if they are very long.
+pub fn summary(change: &Change) -> String {
+    // These words have escaped values, and no secret.
+    let values = || change.text(Style::Line);
+
+    match change {
+        Change::Acl(_, acl) => match (&acl.before, &acl.after) {
+            (_, Some(added)) => format!("ACL added: {}", acl_words(added)),
+            (Some(deleted), None) => format!("ACL deleted: {}", acl_words(deleted)),
+            (None, None) => values(),
+        },
+        Change::Quota(entity, key, quota) => {
+            let entity = quote(&names::quota_entity(entity));
+            let values = match (quota.before, quota.after) {
+                (Some(old), Some(new)) => format!("{old} -> {new}"),
+                (None, Some(new)) => format!("set to {new}"),
+                (_, None) => "removed".to_owned(),
+            };
+            format!("quota of {entity}: {} {values}", quote(key))
+        }
+        Change::Scram((user, mechanism), credential) => {
+            let verb = if credential.after.is_some() {
+                "changed"
+            } else {
+                "deleted"
+            };
+            let mechanism = names::scram_mechanism(*mechanism);
+            format!("{mechanism} credentials of {} {verb}", quote(user))
+        }
+        Change::Topic(name, _) => format!("topic {} deleted", quote(name)),
+        Change::Config(config) => {
+            format!("{}: {} {}", owner(config), quote(&config.key), values())
+        }
+        _ => values(),
+    }
+}
+
+/// An ACL without the usual pattern type and host.
+fn acl_words(acl: &Acl) -> String {
+    let mut words = format!(
+        "{} {} {} on {} {}",
+        quote(&acl.principal),
+        names::acl_permission(acl.permission_type),
+        names::acl_operation(acl.operation),
+        names::acl_resource_type(acl.resource_type),
+        quote(&acl.resource_name),
+    );
+
+    if acl.is_prefixed() {
+        words += " (PREFIXED)";
+    }
+    if acl.host != "*" {
+        words += &format!(" from {}", quote(&acl.host));
+    }
+    words
+}
+
+fn owner(config: &ConfigChange) -> String {
+    if config.resource == ConfigResource::all_brokers() {
+        return "all brokers".to_owned();
+    }
+
+    let kind = names::config_kind(config.resource.kind);
+    let noun = kind.to_lowercase().replace('_', " ");
+    format!("{noun} {}", quote(&config.resource.name))
+}
