@@ -11,7 +11,7 @@ use kraftd_core::image::{Acl, ConfigResource, configs};
 use kraftd_core::keys::TOPIC_KEYS;
 use kraftd_core::types::features::ELR_VERSION;
 use kraftd_core::types::format::{clock, number};
-use kraftd_core::types::{Timestamp, quote};
+use kraftd_core::types::{Offset, Timestamp, quote};
 use kraftd_diagnosis::Scope;
 use serde_json::{Value, json};
 
@@ -31,7 +31,7 @@ impl ChangeLog {
         let events = recent.without_partitions();
 
         let before_start = match recent.start() {
-            Some(start) if start.offset.0 == 0 => None,
+            Some(start) if start.offset == Offset::ZERO => None,
             Some(start) => Some(start.time),
             // The node has not read the log from before its start.
             None => Some(started),
@@ -50,6 +50,10 @@ impl ChangeLog {
     /// The changes to show beside a verdict about `seen`. `None` without the metadata log.
     pub fn recent(&self, seen: &Observation, scope: Scope<'_>) -> Option<RecentChanges> {
         let position = seen.position()?;
+        // A node that has never reached a leader has applied no record.
+        if position.offset < Offset::ZERO {
+            return None;
+        }
 
         // A node's events can be ahead of the image that the verdict is about.
         let applied = self
