@@ -54,10 +54,12 @@ pub(super) struct AccessArgs {
     /// The client's IP address, for ACLs with a host.
     #[arg(long, value_name = "ADDRESS")]
     host: Option<IpAddr>,
-    /// The value of super.users in the brokers' files, such as 'User:admin;User:ops'.
+    /// The value of super.users on the nodes that decide, such as 'User:admin;User:ops'. The
+    /// controllers decide on Create, Delete (except of a group), Alter, AlterConfigs and
+    /// CreateTokens, and the brokers on most other operations.
     #[arg(long, value_name = "LIST", value_parser = access::parse_super_users)]
     super_users: Option<BTreeSet<String>>,
-    /// The value of allow.everyone.if.no.acl.found in the brokers' files.
+    /// The value of allow.everyone.if.no.acl.found on the same nodes.
     #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "true", hide_possible_values = true)]
     allow_if_no_acl: Option<bool>,

@@ -1,5 +1,6 @@
 //! Who may do what: the decision of Kafka's standard authorizer, and the entry that makes it.
 
+mod deciding_nodes;
 mod intent;
 mod related;
 
@@ -18,12 +19,14 @@ use kraftd_core::types::time::iso_time;
 use kraftd_core::types::{OneLine, Principal, Timestamp, Uuid, quote};
 use serde_json::{Value, json};
 
+use self::deciding_nodes::DecidingNodes;
 pub use self::intent::Intent;
+use crate::checks::agreement::Nodes;
 
 const PREFIXED: i8 = 4;
 const BY_ADDRESS: &str = "Unknown: it depends on the client's address (--host).";
 
-/// A question, with what is known of the brokers' files.
+/// A question, with what is known of the static config of the nodes that decide it.
 #[derive(Clone, Debug)]
 pub struct Question<'a> {
     /// Without it, the answer lists who may.
@@ -75,42 +78,57 @@ pub struct Answer {
 enum Grant {
     SuperUser {
         principal: String,
+        nodes: DecidingNodes,
     },
     Acl {
         citation: String,
     },
     /// `allow.everyone.if.no.acl.found`
-    NoAcl,
+    NoAcl {
+        nodes: DecidingNodes,
+    },
 }
 
 impl Grant {
     /// The line of an answer, which starts with `first_word`.
     fn line(&self, first_word: &str) -> String {
+        use DecidingNodes::Brokers;
+
+        // Kafka hides the static config. An operator usually passes that of the brokers, so it is
+        // only a condition where the controllers decide.
         match self {
-            Self::SuperUser { principal } => format!("{first_word}: {principal} is a super user."),
             Self::Acl { citation } => format!("{first_word} by: {citation}."),
-            Self::NoAcl => {
-                format!("{first_word}: the resource has no ACL, and the default allows everyone.")
+            Self::SuperUser {
+                principal,
+                nodes: Brokers,
+            } => {
+                format!("{first_word}: {principal} is a super user on the brokers.")
             }
+            Self::SuperUser { principal, nodes } => {
+                format!("{first_word} if {principal} is a super user on {nodes}.")
+            }
+            Self::NoAcl { nodes: Brokers } => format!(
+                "{first_word}: the resource has no ACL, and the brokers then allow everyone."
+            ),
+            Self::NoAcl { nodes } => format!(
+                "{first_word} if {nodes} have allow.everyone.if.no.acl.found=true: the resource \
+                 has no ACL."
+            ),
         }
     }
 }
 
 impl Answer {
-    /// ACLs deny nothing at these brokers and controllers, which have no authorizer.
-    pub fn doubt_denial(&mut self, operation: Operation, open: &super::checks::agreement::Nodes) {
-        use Operation::{Alter, AlterConfigs, ClusterAction, Create, CreateTokens, Delete};
-        // Brokers forward such requests without a check.
-        let is_forwarded = matches!(
-            operation,
-            Alter | AlterConfigs | ClusterAction | Create | CreateTokens | Delete
-        );
+    /// ACLs deny nothing at the `open` brokers and controllers, which have no authorizer.
+    pub fn doubt_denial(&mut self, question: &Question<'_>, open: &Nodes) {
+        let is_forwarded = question.deciding_nodes() != DecidingNodes::Brokers;
         let node = match (open.brokers.first(), open.controllers.first()) {
             _ if self.allowed != Some(false) => return,
             (_, Some(id)) if is_forwarded => format!("controller {id}"),
             (Some(id), _) => format!("broker {id}"),
             _ => return,
         };
+
         let reason =
             format!("Unknown: {node} has no authorizer, and allows each request that it handles.");
         let by_acls = std::mem::replace(&mut self.reason, reason);
@@ -264,8 +282,16 @@ impl Question<'_> {
             .fold(first, |known, &(operation, resource)| {
                 known.and(self.of_other(operation, resource, evidence))
             });
+
         self.mark_partial(&mut answer, evidence);
+        if let Some(line) = deciding_nodes::explain(self.operation, self.resource) {
+            answer.assumptions.insert(0, line);
+        }
         answer
+    }
+
+    const fn deciding_nodes(&self) -> DecidingNodes {
+        DecidingNodes::of(self.operation, self.resource)
     }
 
     fn rules(&self) -> AuthorizerRules {
@@ -275,6 +301,7 @@ impl Question<'_> {
         }
     }
 
+    /// The decision on a further permission, which the same nodes check.
     fn of_other(
         &self,
         operation: Operation,
@@ -286,13 +313,13 @@ impl Question<'_> {
             resource,
             ..self.clone()
         }
-        .of_resource(evidence)
+        .of_resource(self.deciding_nodes(), evidence)
     }
 
     /// CreateTopics and DeleteTopics first ask for their operation on the cluster, and then ignore
     /// the ACLs of the topic. Otherwise a deletion needs DESCRIBE, too.
     fn of_request(&self, evidence: Evidence<'_>) -> Answer {
-        let mut own = self.of_resource(evidence);
+        let mut own = self.of_resource(self.deciding_nodes(), evidence);
         if matches!(
             (self.operation, self.resource),
             (Operation::IdempotentWrite, Resource::Cluster)
@@ -332,26 +359,28 @@ impl Question<'_> {
     }
 
     /// The decision of the authorizer on one resource.
-    fn of_resource(&self, evidence: Evidence<'_>) -> Answer {
+    fn of_resource(&self, nodes: DecidingNodes, evidence: Evidence<'_>) -> Answer {
         let (kind, name) = self.resource.parts();
         let entries: Vec<&Acl> = evidence.acls.about(kind, name).collect();
         let rules = self.rules();
         let mut answer = match &self.principal {
-            Some(principal) => self.of_one(&rules, principal, &entries, evidence),
+            Some(principal) => self.of_one(nodes, &rules, principal, &entries, evidence),
             None => self.of_all(&rules, &entries),
         };
+
         let is_granted = self.principal.is_some() && answer.allowed == Some(true);
         if self.super_users.is_none() && !is_granted {
-            let note = "Assumed: there are no super users; they are in the brokers' files \
-                        (--super-users).";
-            answer.assumptions.push(note.to_owned());
+            let note = format!("Assumed: there are no super users on {nodes} (--super-users).");
+            answer.assumptions.push(note);
         }
         let needs_default = entries.is_empty() && self.allows_without_acl.is_none() && !is_granted;
         if needs_default {
-            let note = "Assumed: allow.everyone.if.no.acl.found is false on the brokers \
-                        (--allow-if-no-acl).";
-            answer.assumptions.push(note.to_owned());
+            let note = format!(
+                "Assumed: allow.everyone.if.no.acl.found is false on {nodes} (--allow-if-no-acl)."
+            );
+            answer.assumptions.push(note);
         }
+
         let no_acls = "the cluster has no ACLs, so it may have no authorizer and allow everything";
         let is_bare = needs_default && evidence.acls.by_id().is_empty();
         if let Some(doubt) = evidence.doubt.or_else(|| is_bare.then_some(no_acls)) {
@@ -387,6 +416,7 @@ impl Question<'_> {
 
     fn of_one(
         &self,
+        nodes: DecidingNodes,
         rules: &AuthorizerRules,
         principal: &Principal,
         entries: &[&Acl],
@@ -409,12 +439,15 @@ impl Question<'_> {
         let mut allow = |grant: Grant| answer.grant.insert(grant).line("Allowed");
         answer.reason = match (answer.allowed, deciding) {
             (None, _) => BY_ADDRESS.to_owned(),
-            (_, Reason::SuperUser) => allow(Grant::SuperUser { principal: who }),
+            (_, Reason::SuperUser) => allow(Grant::SuperUser {
+                principal: who,
+                nodes,
+            }),
             (Some(true), Reason::Entry(acl)) => allow(Grant::Acl {
                 citation: cite(acl),
             }),
             (_, Reason::Entry(acl)) => format!("Denied by: {}.", cite(acl)),
-            (_, Reason::Default(true)) => allow(Grant::NoAcl),
+            (_, Reason::Default(true)) => allow(Grant::NoAcl { nodes }),
             _ if entries.is_empty() => "Denied: the resource has no ACL.".to_owned(),
             _ => format!("Denied: no ACL of the resource allows {operation} to {who}."),
         };

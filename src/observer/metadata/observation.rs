@@ -261,7 +261,7 @@ impl Observation {
             now: self.now,
             doubt: doubts.iter().rev().find_map(Doubt::against_acls),
         });
-        answer.doubt_denial(question.operation, &with_authorizer(&self.cluster, false));
+        answer.doubt_denial(question, &with_authorizer(&self.cluster, false));
         let assumption = self
             .staleness()
             .map(|why| format!("Assumed: the ACLs are current. {why}"));

@@ -25,7 +25,7 @@ fn add(image: &mut Image, cells: &[&str]) {
 }
 
 fn answer(question: &Question<'_>, image: &Image) -> Answer {
-    question.of_resource(evidence(image))
+    question.of_resource(question.deciding_nodes(), evidence(image))
 }
 
 fn evidence(image: &Image) -> Evidence<'_> {
@@ -224,5 +224,65 @@ fn write_on_any_topic_allows_an_idempotent_producer() {
     ] {
         add(&mut image, &Vec::from_iter(row.split(' ')));
         assert_eq!(question.answer(evidence(&image)).allowed, allowed, "{row}");
+    }
+}
+
+#[test]
+fn answer_names_the_nodes_whose_static_config_decides() {
+    use Operation::{Alter, AlterConfigs, ClusterAction, Create, Delete, Read};
+
+    let mut image = Image::empty();
+    add(&mut image, &["2", "other", "3", "User:b", "*", "3", "3"]);
+
+    let topic = Resource::Topic("orders");
+    for (operation, resource, nodes) in [
+        (Create, topic, "the controllers"),
+        (Delete, topic, "the controllers"),
+        (Alter, Resource::Cluster, "the controllers"),
+        (AlterConfigs, Resource::Group("g"), "the controllers"),
+        (
+            ClusterAction,
+            Resource::Cluster,
+            "the brokers and the controllers",
+        ),
+        (Delete, Resource::Group("g"), "the brokers"),
+        (Read, topic, "the brokers"),
+    ] {
+        let is_forwarded = nodes != "the brokers";
+        let mut question = Question {
+            operation,
+            resource,
+            super_users: None,
+            ..reading("User:a")
+        };
+
+        let mut denied = question.answer(evidence(&image));
+        let assumed = denied.assumptions.join("\n");
+        assert!(
+            assumed.contains(&format!("on {nodes} (--super-users)")),
+            "{assumed}"
+        );
+        assert!(
+            assumed.contains(&format!("on {nodes} (--allow-if-no-acl)")),
+            "{assumed}"
+        );
+        assert_eq!(assumed.contains(" decide"), is_forwarded, "{assumed}");
+
+        let open_controller = Nodes {
+            controllers: vec![1],
+            ..Nodes::default()
+        };
+        denied.doubt_denial(&question, &open_controller);
+        assert_eq!(denied.allowed.is_none(), is_forwarded, "{denied:?}");
+
+        question.allows_without_acl = Some(true);
+        let by_default = question.answer(evidence(&image));
+        question.super_users = parse_super_users("User:a").ok();
+        let as_super_user = question.answer(evidence(&image));
+        for answer in [by_default, as_super_user] {
+            assert_eq!(answer.allowed, Some(true));
+            assert!(answer.reason.contains(nodes), "{answer:?}");
+            assert_eq!(answer.reason.starts_with("Allowed if"), is_forwarded);
+        }
     }
 }
