@@ -394,6 +394,29 @@ fn voter_with_another_history_counts_as_stopped_until_the_choice() {
 }
 
 #[test]
+fn advice_does_not_change_the_exit_code() {
+    let survey = Survey::healthy();
+    let quorum = Quorum::new(&survey.0);
+
+    let mut with_ghost = Survey::healthy();
+    with_ghost.view(0).registered = [(NodeId(4), address_of(&endpoint(4)))].into();
+    let mut findings = contradictions(&Quorum::new(&with_ghost.0), None);
+    assert_eq!(findings[0].check, Check::GhostRegistration);
+    assert_eq!(exit_code(&quorum, &findings), 0);
+
+    // Beside a problem, advice must not turn "unknown" into "problems" either.
+    for (check, code) in [(Check::OutOfReach, 3), (Check::Lag, 2)] {
+        findings.push(Finding {
+            check,
+            severity: kraftd_diagnosis::Severity::Degraded,
+            ..findings[0].clone()
+        });
+        assert_eq!(exit_code(&quorum, &findings), code);
+        findings.pop();
+    }
+}
+
+#[test]
 fn ghost_gets_the_remedy_of_its_metadata_version() {
     let mut survey = Survey::healthy();
     survey.view(0).registered = [(NodeId(4), address_of(&endpoint(4)))].into();
