@@ -9,7 +9,8 @@ use clap::Args;
 use kraftd_common::FailureKind;
 use kraftd_core::types::OneLine;
 use kraftd_shell::config::{self, HostPort, Scope};
-use kraftd_shell::net::Tls;
+use kraftd_shell::net::http::HttpError;
+use kraftd_shell::net::{Tls, TlsFailure};
 use kraftd_shell::server::peer::{Port, Service};
 
 use super::{container, observe, path, report};
@@ -85,9 +86,25 @@ fn request(args: &HealthArgs, check: &str) -> anyhow::Result<serde_json::Value> 
     let port = (!is_silent).then(|| examine(&address, tls.flatten().as_ref()));
     let message = match port.flatten().and_then(|port| mismatch(&port, is_https)) {
         Some((what, remedy)) => format!("{address}: {what}: set {source} to {remedy}"),
-        None => format!("{error:#}; check that the node runs with this {HTTP_KEY}"),
+        None => format!("{error:#}; {}", fix_for(&error)),
     };
     Err(FailureKind::Unreachable.with(message).into())
+}
+
+/// What to do about a failed probe of a port that fits the address.
+fn fix_for(error: &anyhow::Error) -> String {
+    let http_error = error.downcast_ref::<HttpError>();
+    let failure = http_error.and_then(HttpError::tls_failure);
+    if let Some(fix) = failure.and_then(TlsFailure::fix_at_server) {
+        return fix.to_owned();
+    }
+
+    match failure {
+        Some(TlsFailure::ServerNotTrusted) => {
+            "check ssl.truststore.* in --command-config".to_owned()
+        }
+        _ => format!("check that the node runs with this {HTTP_KEY}"),
+    }
 }
 
 fn examine(address: &HostPort, tls: Option<&Tls>) -> Option<Port> {

@@ -139,6 +139,11 @@ impl Remote {
         });
         match found {
             Err(it) if is_tolerable(it) => Ok(None),
+            // A broker that has rejected the handshake or the credentials runs, and the message
+            // already has the fix.
+            Err(failure) if failure.kind == FailureKind::Denied => {
+                Err(FailureKind::Invalid.with(failure.to_string()))
+            }
             // The exit code of `Unreachable` stands for controllers.
             Err(failure) if failure.kind != FailureKind::Invalid => {
                 let advice = "Name several brokers. If no broker runs, use --bootstrap-controller";

@@ -159,7 +159,11 @@ impl Listeners {
         let outcome = match ends.as_deref() {
             Ok([Ok(empty), Ok(full)]) if (empty.end, full.end) == (0, 2) => "answered",
             Ok([Err(NoLogEnd::Denied), Err(NoLogEnd::Denied)]) => "denied",
-            Err(QueryFailure::Rejected(why)) if !why.contains(PASSWORD) => why,
+            Err(QueryFailure::Rejected(why) | QueryFailure::BrokerCertificate(why))
+                if !why.contains(PASSWORD) =>
+            {
+                why
+            }
             _ => "",
         };
         assert!(outcome.contains(expected), "{lines}: {ends:?}");

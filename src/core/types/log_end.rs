@@ -177,6 +177,8 @@ pub enum NoLogEnd {
 pub enum QueryFailure {
     /// The protocol, a certificate or the login was refused. Trying again does not help.
     Rejected(String),
+    /// The broker's certificate is invalid, whatever the client config says.
+    BrokerCertificate(String),
     /// The login lacks the right with which a broker before Kafka 4.4 proves its id.
     Unidentified,
     /// No connection, no answer in time, an invalid answer, or that of another broker.
@@ -195,6 +197,9 @@ impl fmt::Display for QueryFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Rejected(why) | Self::Failed(why) => why,
+            Self::BrokerCertificate(why) => {
+                return write!(f, "{why}; the broker needs a valid certificate");
+            }
             Self::Unidentified => {
                 "the user needs DESCRIBE_CONFIGS on the cluster, so that a broker before Kafka 4.4 \
                  can prove its id"

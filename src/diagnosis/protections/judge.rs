@@ -333,6 +333,12 @@ impl Means<'_> {
                      {BROKER_CLIENT_CONFIG}, and restart the controller."
                 ),
             ),
+            (Obstacle::Query(QueryFailure::BrokerCertificate(why)), _) => (
+                format!("an invalid certificate ({why})"),
+                "Give that listener of the broker a certificate that is valid now, and that has \
+                 its advertised host name."
+                    .to_owned(),
+            ),
             (Obstacle::Query(QueryFailure::Unidentified), _) => (
                 "denied it DESCRIBE_CONFIGS on the cluster".to_owned(),
                 self.allow(|rights| rights.for_cluster()),

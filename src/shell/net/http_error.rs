@@ -7,6 +7,7 @@ use std::time::Duration;
 use hyper::StatusCode;
 use thiserror::Error;
 
+use super::{Tls, TlsFailure};
 use crate::auth::oauth::{HttpUrl, SocksUnsupported};
 
 /// A failed request. It contains no header, no body and no query of a URL, which may be secrets.
@@ -22,6 +23,20 @@ pub enum HttpError {
         target: String,
         cause: TransportError,
     },
+}
+
+impl HttpError {
+    /// Why the TLS handshake has failed, if it has.
+    #[must_use]
+    pub fn tls_failure(&self) -> Option<TlsFailure> {
+        match self {
+            Self::Transport {
+                cause: TransportError::Handshake { cause },
+                ..
+            } => Tls::failure(cause),
+            _ => None,
+        }
+    }
 }
 
 /// Why one connection has yielded no response.

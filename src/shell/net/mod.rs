@@ -11,4 +11,6 @@ mod tls;
 
 pub use self::clock::wall_clock;
 pub use self::stream::Stream;
-pub use self::tls::{AcceptError, Expiry, SelfTest, Tls, TlsConfigError, Urgency, fuzz};
+pub use self::tls::{
+    AcceptError, Expiry, SelfTest, Tls, TlsConfigError, TlsFailure, Urgency, fuzz,
+};

@@ -7,6 +7,8 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
+use super::tls::ConnectError;
+
 /// A connection, after the handshake if it uses TLS.
 #[derive(Debug)]
 pub enum Stream {
@@ -59,7 +61,8 @@ impl AsyncRead for Stream {
         let stream = self.as_mut();
         delegate!(stream, poll_read(cx, buf)).map_err(|error| match &*self {
             Self::Connected(_, Some(reason)) if is_alert(&error) => {
-                io::Error::new(error.kind(), reason.clone())
+                let explained = ConnectError::certificate_withheld(reason.clone());
+                io::Error::new(error.kind(), explained)
             }
             _ => error,
         })

@@ -26,7 +26,7 @@ use kraftd_diagnosis::facts::broker_view::BrokerView;
 use kraftd_diagnosis::facts::voter::{Answer, VoterFacts};
 use kraftd_shell::server::PeerSettings;
 use kraftd_shell::server::brokers::Pool;
-use kraftd_shell::server::peer::{Cluster, Connection};
+use kraftd_shell::server::peer::{Cluster, Connection, PeerError};
 use tokio::time::{Instant, sleep};
 
 use self::draft::Draft;
@@ -193,7 +193,8 @@ impl ClientView {
         let mut connection = match self.connection.take().filter(Connection::is_logged_in) {
             Some(open) => open,
             None => Connection::open(&self.settings, &address)
-                .await?
+                .await
+                .map_err(PeerError::with_fix_at_server)?
                 .allowing_slow_responses(),
         };
         let was_current = self.limits.is_current;

@@ -86,7 +86,8 @@ pub(crate) async fn refresh(
     };
     let read =
         async { read_state(view, Connection::open(settings, address).await?, address).await };
-    read.await.map_err(|error| error.into_reason(address))
+    read.await
+        .map_err(|error| error.with_fix_at_server().into_reason(address))
 }
 
 async fn read_state(

@@ -26,7 +26,8 @@ use std::sync::Arc;
 use std::{fmt, io};
 
 use arc_swap::ArcSwap;
-pub use error::{AcceptError, TlsConfigError};
+pub(super) use error::ConnectError;
+pub use error::{AcceptError, TlsConfigError, TlsFailure};
 pub use expiry::{Expiry, Urgency};
 use kraftd_core::types::Principal;
 use load::Loaded;
@@ -36,7 +37,7 @@ pub use self_test::SelfTest;
 use settings::Usage;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
-use words::{Cause, Refusal, Role};
+use words::Role;
 
 use super::aside;
 use super::stream::{Stream, is_alert};
@@ -192,10 +193,14 @@ impl Tls {
         match stream {
             Ok(stream) => Ok(Stream::Connected(Box::new(stream), withheld)),
             Err(error) => {
-                let text = withheld.filter(|_| is_alert(&error));
-                let sentence = text.unwrap_or_else(|| words::handshake(&error, Role::Server));
-                let cause = words::cause(&error);
-                Err(io::Error::new(error.kind(), Refusal { sentence, cause }))
+                let explained = match withheld {
+                    Some(reason) if is_alert(&error) => ConnectError::certificate_withheld(reason),
+                    _ => ConnectError {
+                        message: words::handshake(&error, Role::Server),
+                        failure: words::failure(&error),
+                    },
+                };
+                Err(io::Error::new(error.kind(), explained))
             }
         }
     }
@@ -205,9 +210,13 @@ impl Tls {
         error.kind() == io::ErrorKind::InvalidData
     }
 
-    /// Whether a handshake has failed because the peer's certificate, or a CA of it, has expired.
-    pub(crate) fn is_expired(error: &io::Error) -> bool {
-        words::cause(error) == Cause::Expired
+    /// Why TLS has ended a connection to a server, in the handshake or later. `None` for errors of
+    /// the network.
+    pub(crate) fn failure(error: &io::Error) -> Option<TlsFailure> {
+        match error.get_ref()?.downcast_ref::<ConnectError>() {
+            Some(explained) => explained.failure,
+            None => words::failure(error),
+        }
     }
 
     /// Why a connection to a server failed later: with TLS 1.3, a server refuses the certificate of

@@ -103,7 +103,8 @@ fn check_dates(certificate: &Certificate<'_>, now: UnixTime) -> Result<(), Rejec
             Err(Rejection::of(Cause::Expired, why))
         }
         (start, _) if now < start => {
-            Err(format!("is not valid before {}", words::date(start)).into())
+            let why = format!("is not valid before {}", words::date(start));
+            Err(Rejection::of(Cause::NotYetValid, why))
         }
         _ => Ok(()),
     }

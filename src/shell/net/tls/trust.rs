@@ -190,7 +190,8 @@ impl<'a> Search<'a> {
         }
         Err(search.rejection.unwrap_or_else(|| {
             let issuer = quote(&chain[0].issuer.to_string());
-            format!("is not signed by a CA in the trust store (its issuer is {issuer})").into()
+            let why = format!("is not signed by a CA in the trust store (its issuer is {issuer})");
+            Rejection::of(Cause::UnknownIssuer, why)
         }))
     }
 

@@ -13,7 +13,7 @@ use webpki::RawPublicKeyEntity;
 
 use super::host;
 use super::trust::Trust;
-use super::words::{self, Role};
+use super::words::{self, Cause, Role};
 use crate::pki::Certificate;
 
 /// Checks the certificates of clients.
@@ -139,7 +139,8 @@ impl ServerCertVerifier for Servers {
             let certificate =
                 Certificate::parse(own).map_err(|error| words::refusal(error.to_string()))?;
             host::check(&certificate, &host).map_err(|why| {
-                words::refusal(format!("the server's certificate ({}) {why}", subject(own)))
+                let message = format!("the server's certificate ({}) {why}", subject(own));
+                words::refusal_for(Cause::WrongHost, message)
             })?;
         }
         Ok(ServerCertVerified::assertion())

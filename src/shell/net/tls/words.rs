@@ -6,6 +6,7 @@ use kraftd_core::types::quote;
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error, OtherError, PeerIncompatible};
 
+use super::error::TlsFailure;
 use crate::pki::{self, Certificate};
 
 /// Why a certificate is rejected.
@@ -23,6 +24,10 @@ pub(super) struct Rejection {
 pub(super) enum Cause {
     /// The certificate has expired, or a CA of its path has.
     Expired,
+    NotYetValid,
+    WrongHost,
+    /// No path leads to a certificate in the truststore.
+    UnknownIssuer,
     WrongSignature,
     Other,
 }
@@ -81,7 +86,7 @@ pub(super) fn date(time: UnixTime) -> String {
     )
 }
 
-/// Why a handshake fails, as an error: from a verifier through rustls, and then to the caller.
+/// Why a verifier rejects the peer's certificate, as an error that passes through rustls.
 #[derive(Debug)]
 pub(super) struct Refusal {
     pub(super) sentence: String,
@@ -106,18 +111,28 @@ pub(super) fn refusal_for(cause: Cause, sentence: String) -> Error {
     CertificateError::Other(OtherError(refusal)).into()
 }
 
-/// The cause of the [`Refusal`] in an error, whether or not rustls has wrapped it.
-pub(super) fn cause(error: &io::Error) -> Cause {
-    let Some(inner) = error.get_ref() else {
-        return Cause::Other;
-    };
-    let refusal = match inner.downcast_ref::<Error>() {
-        Some(Error::InvalidCertificate(CertificateError::Other(OtherError(wrapped)))) => {
-            wrapped.downcast_ref::<Refusal>()
+/// Classifies an error of rustls on a connection to a server. `None` for an error of the network.
+pub(super) fn failure(error: &io::Error) -> Option<TlsFailure> {
+    let failure = match error.get_ref()?.downcast_ref::<Error>()? {
+        Error::InvalidCertificate(CertificateError::Other(OtherError(wrapped))) => {
+            let refusal = wrapped.downcast_ref::<Refusal>();
+            match refusal.map_or(Cause::Other, |refusal| refusal.cause) {
+                Cause::Expired => TlsFailure::ServerCertificateExpired,
+                Cause::NotYetValid => TlsFailure::ServerCertificateNotYetValid,
+                Cause::WrongHost => TlsFailure::ServerCertificateForOtherHost,
+                // A CA that was created again has the old name and another key.
+                Cause::UnknownIssuer | Cause::WrongSignature => TlsFailure::ServerNotTrusted,
+                Cause::Other => TlsFailure::ServerCertificateInvalid,
+            }
         }
-        _ => inner.downcast_ref::<Refusal>(),
+        Error::InvalidCertificate(_) => TlsFailure::ServerCertificateInvalid,
+        Error::AlertReceived(AlertDescription::CertificateRequired) => {
+            TlsFailure::ClientCertificateRejected
+        }
+        _ if rejects_certificate(error) => TlsFailure::ClientCertificateRejected,
+        _ => TlsFailure::Protocol,
     };
-    refusal.map_or(Cause::Other, |refusal| refusal.cause)
+    Some(failure)
 }
 
 pub(super) const fn peer(role: Role) -> &'static str {

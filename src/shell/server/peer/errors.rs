@@ -5,7 +5,7 @@ use std::io;
 use kraftd_common::reason::{CallStep, FailedCall, PortSymptom, Reason};
 use kraftd_core::raft::CallFault;
 
-use crate::net::Tls;
+use crate::net::{Tls, TlsFailure};
 use crate::wire::raft::client_responses::Garbage;
 
 /// Why there is no connection, or no response.
@@ -16,8 +16,8 @@ pub struct PeerError {
     pub text: String,
     /// One side has refused the certificate or the login of the other.
     pub is_rejection: bool,
-    /// The TLS handshake has failed because the peer's certificate, or a CA of it, has expired.
-    pub is_expired: bool,
+    /// Why TLS has ended the connection, if it has.
+    pub tls_failure: Option<TlsFailure>,
     /// The port has accepted the connection, but has not responded to one of its first messages.
     pub(super) is_unserved: bool,
     pub step: CallStep,
@@ -29,7 +29,7 @@ impl PeerError {
             fault,
             text,
             is_rejection: false,
-            is_expired: false,
+            tls_failure: None,
             is_unserved: false,
             step: CallStep::Request,
         }
@@ -50,15 +50,38 @@ impl PeerError {
         Self { step, ..self }
     }
 
+    /// Whether the peer's certificate, or a CA of it, has expired.
+    #[must_use]
+    pub fn is_expired(&self) -> bool {
+        self.tls_failure == Some(TlsFailure::ServerCertificateExpired)
+    }
+
+    /// Whether the peer's certificate is invalid, so that no change of the client config helps.
+    #[must_use]
+    pub fn is_of_server_certificate(&self) -> bool {
+        self.tls_failure
+            .and_then(TlsFailure::fix_at_server)
+            .is_some()
+    }
+
+    /// Adds the fix to the message, if the peer's certificate is invalid.
+    #[must_use]
+    pub fn with_fix_at_server(mut self) -> Self {
+        if let Some(fix) = self.tls_failure.and_then(TlsFailure::fix_at_server) {
+            self.text = format!("{self}; {fix}");
+        }
+        self
+    }
+
     /// The error as the reason for missing facts of the node at `address`.
     #[must_use]
     pub fn into_reason(self, address: &impl ToString) -> Reason {
         Reason::Failed(FailedCall {
             symptom: self.symptom(),
             step: self.step,
+            is_expired: self.is_expired(),
             error: self.text,
             address: address.to_string(),
-            is_expired: self.is_expired,
         })
     }
 }
@@ -77,7 +100,7 @@ impl From<io::Error> for PeerError {
             fault: fault_of(&error),
             text: text_of(&error),
             is_rejection: Tls::is_refusal(&error),
-            is_expired: Tls::is_expired(&error),
+            tls_failure: Tls::failure(&error),
             is_unserved: false,
             step: CallStep::Request,
         }
@@ -115,7 +138,7 @@ pub(super) fn rejected(text: String) -> PeerError {
 pub(super) fn of_handshake(error: &io::Error, text: String) -> PeerError {
     PeerError {
         is_rejection: Tls::is_refusal(error),
-        is_expired: Tls::is_expired(error),
+        tls_failure: Tls::failure(error),
         ..silent(text)
     }
 }

@@ -13,7 +13,7 @@ use super::errors::PeerError;
 use super::shared::PeerSettings;
 use super::{dial, resolver};
 use crate::config::{HostPort, SecurityProtocol};
-use crate::net::{Stream, Tls};
+use crate::net::{Stream, Tls, TlsFailure};
 use crate::server::security::Outgoing;
 
 /// How many listeners of controllers a message names.
@@ -97,15 +97,30 @@ pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
     })
 }
 
-/// Names the settings behind a refused login or certificate.
+/// Adds the fix for rejected credentials or a rejected certificate, at the side that must act.
 fn with_remedy(error: PeerError, own: &Outgoing) -> String {
-    let keys = match (&own.tls, &own.login) {
-        _ if !error.is_rejection => return error.text,
-        (None, _) => "sasl.jaas.config",
-        (_, None) => "ssl.*",
-        _ => "sasl.jaas.config and ssl.*",
+    if error.is_of_server_certificate() {
+        return error.with_fix_at_server().text;
+    }
+    if !error.is_rejection {
+        return error.text;
+    }
+
+    let place = &own.names.place;
+    let configs = match error.tls_failure {
+        Some(TlsFailure::ServerNotTrusted) => {
+            return format!(
+                "{error}; check ssl.truststore.* in {place}, and that the server sends the right \
+                 certificate chain"
+            );
+        }
+        Some(TlsFailure::ClientCertificateRejected) => "ssl.keystore.*",
+        Some(_) => "ssl.*",
+        None if own.tls.is_none() => "sasl.jaas.config",
+        None if own.login.is_none() => "ssl.*",
+        None => "sasl.jaas.config and ssl.*",
     };
-    format!("{error}; check {keys} in {}", own.names.place)
+    format!("{error}; check {configs} in {place}")
 }
 
 /// Why a request to the broker at `to` has failed with `error`, and what to do.

@@ -85,7 +85,7 @@ impl From<PeerError> for Attempt {
         Self {
             symptom: error.symptom(),
             step: error.step,
-            is_expired: error.is_expired,
+            is_expired: error.is_expired(),
             failure: error.into(),
         }
     }
@@ -104,15 +104,15 @@ impl Attempt {
     pub(super) fn into_reason(self, address: String) -> Reason {
         match self.failure {
             QueryFailure::Unidentified => Reason::Denied(Right::DescribeConfigs),
-            QueryFailure::Rejected(error) | QueryFailure::Failed(error) => {
-                Reason::Failed(FailedCall {
-                    step: self.step,
-                    error: error.chars().take(ERROR_CHARS_MAX).collect(),
-                    address,
-                    is_expired: self.is_expired,
-                    symptom: self.symptom,
-                })
-            }
+            QueryFailure::Rejected(error)
+            | QueryFailure::BrokerCertificate(error)
+            | QueryFailure::Failed(error) => Reason::Failed(FailedCall {
+                step: self.step,
+                error: error.chars().take(ERROR_CHARS_MAX).collect(),
+                address,
+                is_expired: self.is_expired,
+                symptom: self.symptom,
+            }),
         }
     }
 }
@@ -224,9 +224,12 @@ async fn explain(settings: &PeerSettings, to: &HostPort, error: PeerError) -> Qu
 
 impl From<PeerError> for QueryFailure {
     fn from(error: PeerError) -> Self {
-        match error.is_rejection || error.fault == CallFault::Unsupported {
-            true => Self::Rejected(error.text),
-            false => Self::Failed(error.text),
+        if error.is_of_server_certificate() {
+            Self::BrokerCertificate(error.text)
+        } else if error.is_rejection || error.fault == CallFault::Unsupported {
+            Self::Rejected(error.text)
+        } else {
+            Self::Failed(error.text)
         }
     }
 }
