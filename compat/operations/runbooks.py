@@ -324,11 +324,12 @@ def switch(nodes, given, at):
 
     def try_login():
         output = first.step(SWITCH, 1, code=None)
-        if acl := re.search("--add --allow-principal User:kraftd (.*)", output):
+        acls = list(re.finditer("--add --allow-principal User:kraftd (.*)", output))
+        for acl in acls:
             assert acl[1] not in added, output
             added.append(acl[1])
             sh(f"kafka-acls.sh {at} {acl[0]}")
-        return "has all default protections" in output.splitlines()[-1]
+        return not acls and "has all default protections" in output.splitlines()[-1]
 
     until("all rights", try_login)
     for node in nodes:
@@ -336,6 +337,15 @@ def switch(nodes, given, at):
     roll(lambda: "unused at voters 2, 3" in sh("kraftd protections", None)
          and "Not protected: best-copy" in sh("kraftd status", None))
     print(first.step(*PROTECTED))
+
+    def has_compared_configs():
+        leader = json.loads(sh("kraftd quorum --json"))["leaderId"]
+        [http] = [node.http for node in nodes if node.id == leader]
+        skipped = json.load(urlopen(f"http://{http}/api/v1/status"))["unchecked"]
+        assert not any("lacks DESCRIBE" in text for text in skipped), skipped
+        return b'kraftd_unchecked{check="setting-diverged"} 1' not in urlopen(f"http://{http}/metrics").read()
+
+    until("the comparison of the configs", has_compared_configs)
     return added
 
 
@@ -372,8 +382,9 @@ def open_switch():
             is_over.set()
         working.result()
     work()
-    assert added == ["--operation Read --topic team. --resource-pattern-type prefixed",
-                     "--operation Read --topic guarded"], added
+    assert sorted(added) == [f"--operation {operation} --topic {topic}"
+                             for operation in ["DescribeConfigs", "Read"]
+                             for topic in ["guarded", "team. --resource-pattern-type prefixed"]], added
     assert shop("consume kept") == f"[{', '.join(sent)}]"
     logs = "".join(Path(f"{node.id}.log").read_text() for node in nodes + brokers)
     assert set(re.findall(r"Principal = (\S+) is Denied", logs)) == {"User:kraftd"}
@@ -388,7 +399,11 @@ def secured_switch():
     # No topic is without an ACL, so only the probe shows that the wildcard is harmless.
     sh(f"kafka-acls.sh {at} --add --allow-principal User:other --operation Write --topic kept")
     added = switch(nodes, given, at)
-    assert sorted(added) == ["--operation Describe --operation DescribeConfigs --cluster",
+    # A broker before Kafka 4.0 gets no query about groups.
+    groups = ["--operation Describe --group kraftd-probe- --resource-pattern-type prefixed"]
+    assert sorted(added) == [*(groups if KAFKA != "3.9.2" else []),
+                             "--operation Describe --operation DescribeConfigs --cluster",
+                             "--operation DescribeConfigs --topic '*'",
                              "--operation Read --topic '*'"], added
     for number, state in enumerate(["unused", "on"]):
         first.step("Java's partition elections", number, **given)

@@ -86,16 +86,16 @@ pub(super) fn grant(trial: &mut Trial, mut block: impl FnMut(&mut Trial) -> Answ
         login.display()
     );
     for _ in 0..GRANTS_MAX {
-        let text = match block(trial) {
-            Ok(text) => return Ok(text),
-            Err(text) => text,
-        };
+        // The ACLs for the checks are advice, so a block that succeeds can name one too.
+        let answer = block(trial);
+        let (Ok(text) | Err(text)) = &answer;
         let Some(options) = text
             .lines()
             .find_map(|line| Some(&line[line.find("--add ")?..]))
         else {
-            return Err(text);
+            return answer;
         };
+
         let words = trial.command(
             &format!("printf '%s\\n' {connection} {options}"),
             FIRST,

@@ -139,7 +139,9 @@ fn text(table: &Table, is_of_file: bool) -> String {
             0,
             &format!("{}, but {}.", limit.headline(), limit.example.reason),
         );
-        out.prose(2, &limit.example.remedy);
+        for remedy in limit.example.remedy.lines() {
+            out.prose(2, remedy);
+        }
     }
     let mut all = table.columns.values().flatten();
     let has_exception = all.any(|own| own.force == Force::On && !own.protection.is_report());

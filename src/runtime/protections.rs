@@ -84,11 +84,13 @@ fn whole_sample(
     sample(image, offset, broker, user(&trier.settings), passed)
 }
 
-/// The terms that an earlier trial has passed still count.
+/// The terms that an earlier trial has passed still count, and so do the denials to the checks
+/// unless this trial has repeated their queries.
 fn keep(results: &mut BTreeMap<i32, Trial>, broker: &Broker, mut trial: Trial) {
     if let Some(mut earlier) = results.remove(&broker.id.0) {
         earlier.passed.extend(trial.passed);
         trial.passed = earlier.passed;
+        trial.denied_to_checks = trial.denied_to_checks.or(earlier.denied_to_checks);
     }
     results.insert(broker.id.0, trial);
 }

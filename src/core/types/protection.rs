@@ -122,8 +122,19 @@ pub struct Sample {
     pub is_cluster_unlisted: bool,
     /// The name of an unlisted topic, which need not exist.
     pub probe: Option<&'static str>,
+    /// `None` in a short trial, which leaves the permissions of the checks as they were.
+    pub check_resources: Option<CheckResources>,
     /// The last offset of the metadata with these ACLs.
     pub offset: Offset,
+}
+
+/// The resources on which only the controller's checks need a permission, and no protection does.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CheckResources {
+    /// `setting-diverged` needs DESCRIBE_CONFIGS on them.
+    pub topics: Vec<String>,
+    /// `coordinator-failed` needs DESCRIBE on it.
+    pub group: Option<&'static str>,
 }
 
 /// What a controller has found by trying one broker. `None` was not tried, or got no answer.
@@ -142,6 +153,8 @@ pub struct Trial {
     pub is_complete: bool,
     pub shows_disks: Option<bool>,
     pub shows_settings: Option<bool>,
+    /// Those of [`Sample::check_resources`] that the broker has denied.
+    pub denied_to_checks: Option<CheckResources>,
     /// Whether it denies a resource that no ACL matches: `allow.everyone.if.no.acl.found` is off.
     pub denies_unlisted: Option<bool>,
     /// The query of the disks got no answer. Each such query blocks a thread of the broker.

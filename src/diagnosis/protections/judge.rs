@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftd_core::controller::levels::metadata_version;
 use kraftd_core::controller::partitions::election::UNCLEAN;
 use kraftd_core::controller::safeguards::{SafeguardPolicy, SickBrokerAction};
-use kraftd_core::controller::security::authorize::AuthorizerRules;
+use kraftd_core::controller::security::authorize::{AuthorizerRules, Operation};
 use kraftd_core::image::Image;
 use kraftd_core::keys::{
     BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, COMPARE_MS, CRASH_DETECTION, PROTECTED_TOPICS,
@@ -19,7 +19,8 @@ use kraftd_core::types::quote;
 
 use super::doubts::Doubts;
 use super::exemption::Exemption;
-use super::rights::{self, Rights};
+use super::rights::{self, GROUP_PREFIX, Rights};
+use crate::Check;
 use crate::facts::subject;
 
 /// The brokers with replicas whose disk the controller could not recognize. Reads all partitions.
@@ -55,6 +56,13 @@ struct Lack {
     remedy: String,
 }
 
+/// What a protection that is on does not cover. It is advice, and changes no exit code.
+#[derive(Default)]
+struct Limit {
+    reason: String,
+    remedy: String,
+}
+
 type Checked = Result<(), Lack>;
 
 fn lack(force: Force, reason: impl Into<String>, remedy: impl Into<String>) -> Checked {
@@ -83,33 +91,86 @@ pub struct Means<'a> {
 
 impl Means<'_> {
     pub fn standings(&self) -> Vec<Standing> {
-        Vec::from_iter(Protection::ALL.map(|protection| {
-            let checked =
-                self.check(protection)
-                    .or_else(|found| match self.is_declined(protection) {
-                        true => lack(Force::Unused, format!("{PROTECTIONS}=false"), SAME_MODE),
-                        false => Err(found),
-                    });
-            let limit = self
-                .exemption
-                .filter(|_| protection == Protection::CrashDetection);
-            let lack = checked.err().unwrap_or_else(|| Lack {
-                force: Force::On,
-                reason: limit.map(Exemption::clause).unwrap_or_default(),
-                remedy: limit.map_or("", |_| Exemption::CHOICE).to_owned(),
-            });
-            let Lack {
-                force,
-                reason,
-                remedy,
-            } = lack;
-            Standing {
-                protection,
-                force,
-                reason,
-                remedy,
+        Vec::from_iter(Protection::ALL.map(|protection| self.standing(protection)))
+    }
+
+    fn standing(&self, protection: Protection) -> Standing {
+        let standing = |force, reason, remedy| Standing {
+            protection,
+            force,
+            reason,
+            remedy,
+        };
+
+        match self.check(protection) {
+            Ok(()) => {
+                let limit = self.limit(protection).unwrap_or_default();
+                standing(Force::On, limit.reason, limit.remedy)
             }
-        }))
+            Err(_) if self.is_declined(protection) => {
+                let reason = format!("{PROTECTIONS}=false");
+                standing(Force::Unused, reason, SAME_MODE.to_owned())
+            }
+            Err(lack) => standing(lack.force, lack.reason, lack.remedy),
+        }
+    }
+
+    fn limit(&self, protection: Protection) -> Option<Limit> {
+        match protection {
+            Protection::CrashDetection => self.exemption.map(|exemption| Limit {
+                reason: exemption.clause(),
+                remedy: Exemption::CHOICE.to_owned(),
+            }),
+            // Each remedy ends with a command, so it has a line of its own.
+            Protection::OutageReport => {
+                let limits = [self.denied_topic_configs(), self.denied_probe_groups()];
+                limits.into_iter().flatten().reduce(|first, second| Limit {
+                    reason: format!("{}, and {}", first.reason, second.reason),
+                    remedy: format!("{}\n{}", first.remedy, second.remedy),
+                })
+            }
+            _ => None,
+        }
+    }
+
+    fn denied_topic_configs(&self) -> Option<Limit> {
+        let image = self.policy.image;
+        let denials = self.trials().flat_map(|trial| &trial.denied_to_checks);
+        let names = denials.flat_map(|denied| &denied.topics);
+        let mut topics = BTreeSet::from_iter(names.map(String::as_str));
+
+        // The trial can be a minute older than an ACL that the operator has added.
+        topics.retain(|topic| {
+            image.topic_by_name(topic).is_some()
+                && !rights::may_describe_configs(image.acls(), self.user, topic)
+        });
+        if topics.is_empty() {
+            return None;
+        }
+
+        let reason = format!(
+            "the check {} lacks DESCRIBE_CONFIGS on the {} {}",
+            Check::SettingDiverged,
+            form(topics.len(), "topic", "topics"),
+            examples(&Vec::from_iter(&topics), topics.len())
+        );
+        let remedy = self.allow(|rights| rights.for_topics(Operation::DescribeConfigs, &topics));
+        Some(Limit { reason, remedy })
+    }
+
+    fn denied_probe_groups(&self) -> Option<Limit> {
+        let mut denials = self.trials().flat_map(|trial| &trial.denied_to_checks);
+        let group = denials.find_map(|denied| denied.group)?;
+        if rights::may_describe_group(self.policy.image.acls(), self.user, group) {
+            return None;
+        }
+
+        let reason = format!(
+            "the check {} lacks DESCRIBE on the groups with the prefix {GROUP_PREFIX}",
+            Check::CoordinatorFailed
+        );
+        let remedy = self.allow(|rights| rights.for_probe_groups());
+        Some(Limit { reason, remedy })
     }
 
     /// With Java's elections, the operator expects only what a further key asks for.
@@ -354,7 +415,7 @@ impl Means<'_> {
                 let noun = form(topics.len(), "topic", "topics");
                 (
                     format!("denied it READ on the {noun} {names}"),
-                    self.allow(|rights| rights.for_topics(&topics)),
+                    self.allow(|rights| rights.for_topics(Operation::Read, &topics)),
                 )
             }
         };

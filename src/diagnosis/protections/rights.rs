@@ -13,7 +13,7 @@ use kraftd_core::controller::security::authorize::{
 };
 use kraftd_core::image::{Acl, Acls, Broker, FoundPartition, Image, ScanPosition};
 use kraftd_core::types::log_end::Question;
-use kraftd_core::types::protection::{Sample, Terms, Trial};
+use kraftd_core::types::protection::{CheckResources, Sample, Terms, Trial};
 use kraftd_core::types::shell::word;
 use kraftd_core::types::{Offset, Principal};
 
@@ -30,6 +30,9 @@ const PROBES: [&str; 3] = ["kraftd-probe", "probe-kraftd", "0-kraftd-probe"];
 const NAMES_BYTES_MAX: usize = 4_000;
 const READING: [Operation; 2] = [Operation::Describe, Operation::Read];
 const DESCRIBING: [Operation; 2] = [Operation::Describe, Operation::DescribeConfigs];
+/// The check `coordinator-failed` describes invented groups with this prefix.
+pub(super) const GROUP_PREFIX: &str = "kraftd-probe-";
+const PROBE_GROUP: &str = "kraftd-probe-trial";
 const FIRST_ACL: &str = "docs/security.md#the-first-acl-on-a-resource";
 
 fn about<'a>(acls: &'a Acls, resource: Resource<'a>) -> impl Iterator<Item = &'a Acl> {
@@ -52,7 +55,7 @@ enum Listed<'a> {
 fn listed<'a>(
     acls: &'a Acls,
     user: Option<&str>,
-    operations: [Operation; 2],
+    operations: impl IntoIterator<Item = Operation>,
     resource: Resource<'a>,
 ) -> Listed<'a> {
     // Only the entries of `User:*` match the empty name.
@@ -159,17 +162,29 @@ pub fn sample(
     user: Option<&str>,
     passed: &BTreeSet<Terms>,
 ) -> Sample {
-    let (acls, mut terms, mut last_topic) = (image.acls(), TopicTerms::default(), None);
-    let (mut patterns, mut new, mut known) = (BTreeSet::new(), Vec::new(), Vec::new());
+    let acls = image.acls();
+    let mut terms = TopicTerms::default();
+    let mut last_topic = None;
+    let mut patterns = BTreeSet::new();
+    let mut new = Vec::new();
+    let mut known = Vec::new();
+    let mut config_topics = BTreeSet::new();
+
     for found in led_by(image, broker).take_while(|_| !acls.by_id().is_empty()) {
         if last_topic.replace(found.topic.id()) == Some(found.topic.id()) {
             continue;
         }
+
         // The topics with the same narrowest pattern have the same ACLs.
         let name = found.topic.name();
-        if patterns.insert(Pattern::matching(acls, name).min())
-            && let Some(own) = terms.if_doubted(acls, user, name)
-        {
+        if !patterns.insert(Pattern::matching(acls, name).min()) {
+            continue;
+        }
+
+        if config_topics.len() < PATTERNS_TRIED && !may_describe_configs(acls, user, name) {
+            config_topics.insert(name.to_owned());
+        }
+        if let Some(own) = terms.if_doubted(acls, user, name) {
             let list = if passed.contains(&own) {
                 &mut known
             } else {
@@ -181,8 +196,31 @@ pub fn sample(
             break;
         }
     }
+
     let doubted = new.into_iter().chain(known).take(PATTERNS_TRIED);
-    sample_with(image, offset, broker, user, doubted, &mut terms)
+    let mut sample = sample_with(image, offset, broker, user, doubted, &mut terms);
+    sample.check_resources = Some(CheckResources {
+        topics: Vec::from_iter(config_topics),
+        group: Some(PROBE_GROUP),
+    });
+    sample
+}
+
+/// Whether an ACL allows the user DESCRIBE_CONFIGS on the topic.
+pub(super) fn may_describe_configs(acls: &Acls, user: Option<&str>, topic: &str) -> bool {
+    let verdict = listed(
+        acls,
+        user,
+        [Operation::DescribeConfigs],
+        Resource::Topic(topic),
+    );
+    matches!(verdict, Listed::Allowed)
+}
+
+/// Whether an ACL allows the user DESCRIBE on the group.
+pub(super) fn may_describe_group(acls: &Acls, user: Option<&str>, group: &str) -> bool {
+    let verdict = listed(acls, user, [Operation::Describe], Resource::Group(group));
+    matches!(verdict, Listed::Allowed)
 }
 
 fn led_by<'a>(
@@ -219,6 +257,7 @@ pub(super) fn sample_with<'a>(
         partitions: Vec::from_iter(
             partitions.map(|found| queried_partition(*found, [Question::Details])),
         ),
+        check_resources: None,
         offset,
     }
 }
@@ -278,13 +317,28 @@ impl Rights<'_> {
         }
     }
 
+    /// No client has a group with this prefix, so even the first ACL on it locks none out.
+    pub(super) fn for_probe_groups(&self) -> String {
+        let group = Resource::Group(PROBE_GROUP);
+        match listed(self.acls, self.user, [Operation::Describe], group) {
+            Listed::DeniedBy(acl) => denial(acl),
+            Listed::Allowed => self.already_allowed(),
+            Listed::Nothing => self.command(&format!(
+                "--operation Describe --group {GROUP_PREFIX} --resource-pattern-type prefixed"
+            )),
+        }
+    }
+
     /// One command cannot name both prefixes and topics, so the widest kind comes first.
-    pub(super) fn for_topics(&self, denied: &BTreeSet<&str>) -> String {
-        let (mut patterns, mut obstacle) = (BTreeSet::new(), None);
+    pub(super) fn for_topics(&self, operation: Operation, denied: &BTreeSet<&str>) -> String {
+        // Each query about a topic also needs DESCRIBE, which an ACL can deny separately.
+        let needed = [Operation::Describe, operation];
+        let mut patterns = BTreeSet::new();
+        let mut obstacle = None;
         for name in denied {
             let topic = Resource::Topic(name);
             let widest = Pattern::matching(self.acls, name).max();
-            match (listed(self.acls, self.user, READING, topic), widest) {
+            match (listed(self.acls, self.user, needed, topic), widest) {
                 (Listed::DeniedBy(acl), _) => obstacle = Some(denial(acl)),
                 (Listed::Allowed, _) => {}
                 (Listed::Nothing, _) if self.is_closed => _ = patterns.insert(Pattern::All),
@@ -292,10 +346,12 @@ impl Rights<'_> {
                 (Listed::Nothing, None) => obstacle = Some(risk("a topic", "stop its clients")),
             }
         }
+
         let Some(widest) = patterns.last() else {
             return obstacle.unwrap_or_else(|| self.already_allowed());
         };
-        let mut options = "--operation Read".to_owned();
+
+        let mut options = format!("--operation {operation:?}");
         for pattern in &patterns {
             let name = match (pattern, widest) {
                 (Pattern::All, _) => WILDCARD,

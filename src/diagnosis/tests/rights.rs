@@ -8,10 +8,12 @@ use kraftd_core::controller::security::authorize::AuthorizerRules;
 use kraftd_core::image::Acl;
 use kraftd_core::keys::BROKER_CLIENT_CONFIG;
 use kraftd_core::records::{RemoveAccessControlEntryRecord, RemoveTopicRecord, TopicRecord};
-use kraftd_core::types::protection::{Force, Obstacle, Protection, Trial};
+use kraftd_core::types::log_end::QueryFailure;
+use kraftd_core::types::protection::{CheckResources, Force, Obstacle, Protection, Trial};
 use kraftd_core::types::{BrokerNote, NoteKind, SplitMix};
 
 use super::*;
+use crate::protections::Table;
 use crate::protections::doubts::Doubts;
 use crate::protections::judge::Means;
 use crate::protections::rights::sample;
@@ -130,6 +132,88 @@ fn trial_reads_a_topic_of_each_pattern_that_may_deny() {
         assert_eq!(stems.join(" "), expected);
         assert_eq!(sample.probe, Some("probe-kraftd"));
     }
+}
+
+/// The protections after both brokers have had this trial.
+fn table_after(cluster: &Cluster, trial: Trial) -> Table {
+    let trial = Trial {
+        has_open_port: Some(true),
+        has_read: Some(true),
+        shows_disks: Some(true),
+        ..trial
+    };
+    let means = Means {
+        policy: SafeguardPolicy::resolve(&cluster.image, &cluster.facts.quorum),
+        user: Some("k"),
+        authorizer: None,
+        trials: &BTreeMap::from([(1, trial.clone()), (2, trial)]),
+        doubts: &Doubts::default(),
+        without_ids: &[],
+        exemption: None,
+    };
+    Table::of_voter(NodeId(11), means.standings())
+}
+
+#[test]
+fn permissions_of_checks_are_advice_that_locks_no_client_out() {
+    let groups = "--operation Describe --group kraftd-probe- --resource-pattern-type prefixed";
+    for (acls, denies_unlisted, for_topic) in [
+        ("x+t.a", Some(true), Some("DescribeConfigs --topic '*'")),
+        ("x+t.a", None, Some("DescribeConfigs --topic t.a")),
+        (
+            "x+t.",
+            Some(false),
+            Some("DescribeConfigs --topic t. --res"),
+        ),
+        ("", None, Some("the first ACL on a topic can stop")),
+        ("*-t.a", Some(true), Some("No further ACL helps")),
+        ("k+t.a", Some(true), None),
+    ] {
+        let denied = CheckResources {
+            topics: vec!["t.a".to_owned()],
+            group: Some("kraftd-probe-trial"),
+        };
+        let trial = Trial {
+            denied_to_checks: Some(denied),
+            denies_unlisted,
+            ..Trial::default()
+        };
+
+        let table = table_after(&with_topics(acls, "t.a"), trial);
+        assert_eq!(table.force(), Force::On, "{acls}");
+
+        let remedy = &table.limits()[0].example.remedy;
+        let mut lines = remedy.lines();
+        if let Some(expected) = for_topic {
+            assert!(lines.next().unwrap().contains(expected), "{acls}: {remedy}");
+        }
+        assert!(lines.next().unwrap().ends_with(groups), "{acls}: {remedy}");
+    }
+}
+
+#[test]
+fn trial_queries_the_configs_of_each_pattern_that_may_deny() {
+    let cluster = with_topics("x+own k+granted x+team.", "own granted team.a team.b");
+    let broker = cluster.image.broker(NodeId(1)).unwrap();
+
+    let sample = sample(&cluster.image, cluster.end, broker, Some("k"), &[].into());
+    let topics = sample.check_resources.unwrap().topics;
+    let stems = topics.iter().filter_map(|name| name.split('.').next());
+    assert_eq!(Vec::from_iter(stems), ["own", "team"]);
+}
+
+#[test]
+fn expired_broker_certificate_is_not_blamed_on_the_client_config() {
+    let failure = QueryFailure::BrokerCertificate("it has expired".to_owned());
+    let trial = Trial {
+        obstacle: Some(Obstacle::Query(failure)),
+        ..Trial::default()
+    };
+
+    let table = table_after(&with_acls(""), trial);
+    let remedy = &table.gaps()[0].example.remedy;
+    assert!(remedy.contains("of the broker a certificate"), "{remedy}");
+    assert!(!remedy.contains(BROKER_CLIENT_CONFIG), "{remedy}");
 }
 
 /// Broker 1 allows all that a further trial reads.

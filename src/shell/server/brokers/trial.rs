@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use kraftd_common::reason::{Reason, Right};
 use kraftd_core::image::Broker;
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd, QueriedPartition, QueryFailure};
-use kraftd_core::types::protection::{Obstacle, Sample, Terms, Trial};
+use kraftd_core::types::protection::{CheckResources, Obstacle, Sample, Terms, Trial};
 use kraftd_core::types::{ErrorCode, PartitionId, PortState, Uuid};
 use tokio::time::{sleep, timeout};
 
@@ -17,6 +18,10 @@ use crate::wire::log_ends::Edge;
 /// A broker applies a change of the ACLs within this time, unless it lags.
 const CATCH_UP_TRIES: usize = 10;
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(200);
+/// The response to Metadata lists each partition of these topics.
+const TOPICS_PER_REQUEST: usize = 50;
+/// Enough for one command of `kafka-acls.sh`. The next trial finds the others.
+const DENIED_TOPICS_MAX: usize = 100;
 
 /// How a controller reaches the brokers.
 #[derive(Clone)]
@@ -82,8 +87,41 @@ impl Trier {
         if !self.reads_disks || trial.shows_disks.is_some() {
             trial.denies_unlisted = denies_unlisted(&mut open, sample, trial).await?;
         }
+
+        // These permissions are only advice, so they come last, and a failure is no obstacle.
+        if trial.shows_disks == Some(true)
+            && let Some(resources) = &sample.check_resources
+        {
+            trial.denied_to_checks = denied_to_checks(&mut open, resources).await.ok();
+        }
         Ok(())
     }
+}
+
+/// Those of `resources` on which the broker denies the queries of the checks.
+async fn denied_to_checks(
+    open: &mut Identified,
+    resources: &CheckResources,
+) -> Result<CheckResources, PeerError> {
+    let connection = &mut open.connection;
+    let mut denied = CheckResources::default();
+
+    // A broker before Kafka 4.0 gets no such query, neither here nor from the check.
+    if let Some(group) = resources.group {
+        let described = connection.describe_groups(&[group]).await?;
+        if described == Err(Reason::Denied(Right::DescribeGroups)) {
+            denied.group = Some(group);
+        }
+    }
+
+    for batch in resources.topics.chunks(TOPICS_PER_REQUEST) {
+        let topics = connection.list_topics_without_settings(batch).await?;
+        denied.topics.extend(topics);
+        if denied.topics.len() >= DENIED_TOPICS_MAX {
+            break;
+        }
+    }
+    Ok(denied)
 }
 
 /// A broker logs each denial, so the probe follows only another denial.
