@@ -117,8 +117,8 @@ impl fmt::Display for ProvenLoss {
             "Committed metadata is lost: node {0} has committed records up to offset {1}, and the \
              leader lacks those from offset {2} on. Stop node {0} before it restarts and drops \
              them; its log directory is the source for `kraftd recover`. If that node is a \
-             controller, first follow `kraftd quorum`: the node may have an empty or outdated \
-             history, or a wrong list of voters.",
+             controller, first rule out that it has an empty or outdated history, or a wrong list \
+             of voters.",
             self.replica, self.committed, self.shared_end
         )
     }

@@ -72,7 +72,7 @@ fn authorizer(subject: &Subject<'_>) -> Option<Finding> {
         "The cluster has ACLs, but controller {} has no authorizer.",
         open.controllers.first().filter(|_| is_doubtful)?
     );
-    let advice = "Check whether the brokers have one. With access to the brokers, kraftd compares them itself.";
+    let advice = "Check that the brokers have one. With --bootstrap-server, kraftd does that.";
     Some(Finding::advice(Check::SettingDiffers, text, advice))
 }
 

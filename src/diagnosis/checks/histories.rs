@@ -23,9 +23,8 @@ pub fn stopped_voter(
     has_java_voter: bool,
 ) -> Option<Finding> {
     let give_up = "To give it up while the other voters have a leader, stop the voter, move its \
-                   __cluster_metadata-0 away, and start it. If they have none, start them all \
-                   and check their links. As a last resort, follow \"Lost majority\" in \
-                   docs/guide/emergencies.md with the newest copy of the other history.";
+                   __cluster_metadata-0 away, and start it. If they have none, see \"Two \
+                   histories\" in docs/recovery.md.";
     let choice = format!(
         "Compare this log with those of the leader and of a broker, with `kraftd diff DIR DIR`. To \
          keep it, follow \"Lost majority\" in docs/guide/emergencies.md with this directory as the \

@@ -161,7 +161,7 @@ fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
                 && (status.disk_overdue_ms.is_none() || status.only_observes)
         });
         if let Some(text) = stalled {
-            let advice = "Check the disks of the voters; `kraftd quorum` shows which ones lag.";
+            let advice = "Check the disks of the leader and of the voters that lag.";
             add(Check::CommitsStalled, Severity::Critical, text, advice);
         }
         if let Some(text) = not_ready {

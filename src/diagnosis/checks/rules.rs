@@ -113,13 +113,8 @@ fn new_disks(subject: &Subject<'_>) -> Option<Finding> {
     let numbers = String::from_iter(numbers.map(|it| format!("One example is {}. ", it.note)));
     let advice = format!(
         "{numbers}Bring the old disk back, or elect another replica with `kraftd elect`. Do not \
-         enable unclean elections for the topic: unless the other replicas answer the controller \
-         in time, the new disk would lead. Before the old disk returns beside another one, stop \
-         the broker and move the new folders of these partitions out of its log directories: a \
-         broker with two folders of one partition does not start. A copied disk leads once all \
-         other replicas have answered and none is better. If one cannot answer, and only if you \
-         copied all files, set {TRUSTED_DISKS}={} for all brokers.",
-        list(&brokers).replace(' ', "")
+         enable unclean elections: the new disk could lead. If the new disk is a copy, or stays \
+         beside the old one, see docs/guide/emergencies.md#a-disk-was-replaced."
     );
     Some(Finding {
         brokers,

@@ -28,8 +28,7 @@ pub(crate) fn finding(image: &Image, noted: &BrokerNote) -> Finding {
         "Keep broker {id} running: after its stop, the second process would get the id without \
          the data. Stop the process that keeps logging DUPLICATE_BROKER_REGISTRATION. Do not \
          format its directories: if it has run as broker {id} before, they can have the only copy \
-         of messages. To add it as a broker, give it its own node.id and address, and other \
-         directories. This finding stays for half a minute after its last attempt."
+         of messages. This finding stays for half a minute after its last attempt."
     );
     Finding {
         brokers: vec![id.0],

@@ -547,7 +547,7 @@ fn status_shows_the_comparisons_of_the_controller() {
     cluster.note(1, NoteKind::NewDisk, "");
     cluster.note_comparison(true);
     let advice = cluster.finding("disk-replaced").advice;
-    assert!(advice.contains(numbers) && advice.contains("move the new folders"));
+    assert!(advice.contains(numbers) && advice.ends_with("#a-disk-was-replaced."));
     assert!(cluster.explained("t")[0].ends_with("So far, broker 2 has not answered."));
 }
 

@@ -51,7 +51,7 @@ fn upgraded_cluster_gets_the_hold_and_the_old_disk_comes_back() {
     cluster.add_to(3, &only(cluster.second_log_dir(3)));
     cluster.format(3, &["--ignore-formatted"]);
     cluster.start_all(&[2, 3]);
-    until_advice(&cluster, "disk-replaced", Some("disk.brokers=3"));
+    until_advice(&cluster, "disk-replaced", Some("#a-disk-was-replaced"));
     assert_eq!(cluster.rows("pair").expect("a row")[0].leader, None);
 
     cluster.stop(3);

@@ -33,7 +33,7 @@ impl LeaderContext<'_> {
         }
 
         if self.state.record_loss_if_largest(loss) {
-            tracing::error!("{loss}");
+            tracing::error!("{loss} `kraftd quorum` checks the controllers.");
         }
     }
 }
