@@ -13,6 +13,7 @@ use super::elections::{self, LOSS_MS};
 use super::table::Check;
 use crate::facts::counts::Load;
 use crate::facts::layout::INTERNAL;
+use crate::facts::needs::Need;
 use crate::facts::subject::{Subject, brokers_have};
 use crate::facts::timeline::Since;
 use crate::finding::Finding;
@@ -260,19 +261,25 @@ fn deleted_internal_topics(subject: &Subject<'_>) -> impl Iterator<Item = Findin
         "Groups have lost their offsets, and continue at auto.offset.reset",
         "Open transactions can hang, and block consumers with read_committed",
     ];
-    let all = INTERNAL
-        .into_iter()
-        .zip(RESULTS)
-        .zip(subject.timeline.internal.deleted);
-    all.filter_map(|((name, result), since)| {
-        let since = since.filter(|it| age_ms(it.time, subject.as_of) < LOSS_MS)?;
+    let all = INTERNAL.into_iter().zip(RESULTS);
+    all.filter_map(|(name, result)| {
+        let since = subject.timeline.internal_topic_deletion(name)?;
+
+        // With broker access only, a topic also vanishes when an ACL hides it.
+        let may_be_hidden =
+            subject.image().topic_by_name(name).is_none() && subject.lacks(Need::AllTopics);
+        if may_be_hidden || age_ms(since.time, subject.as_of) >= LOSS_MS {
+            return None;
+        }
+
         let time = clock(since.time, subject.now);
-        let text = match since.is_exact {
-            true => format!("Topic {name} was deleted at {time}. {result}."),
-            false => format!(
+        let text = if since.is_exact {
+            format!("Topic {name} was deleted at {time}. {result}.")
+        } else {
+            format!(
                 "Topic {name} may have been deleted: it was created only at {time}, after the \
                  deletion of some topic. If so: {result}."
-            ),
+            )
         };
         let advice = format!(
             "`kraftd history --topic {name}` shows what happened. Tell the owners of the clients."

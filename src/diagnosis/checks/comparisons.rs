@@ -85,7 +85,8 @@ fn ended(subject: &Subject<'_>, doubt: Option<Doubt>) -> Option<Finding> {
     let meaning = match doubt {
         None => "A message that all replicas had lost stays lost.",
         Some(Doubt::NoProof) => {
-            "The other replica has dropped what the leader lacked. Tell the owners of the topics."
+            "The other replica has dropped what the leader lacked, which may have been only \
+             unacknowledged writes. Tell the owners of the topics."
         }
         Some(Doubt::NoAnswer) => {
             "Tell the owners of the topics. `kraftd protections` shows whether the controller can \
@@ -124,6 +125,13 @@ fn transactions(subject: &Subject<'_>) -> Option<Finding> {
         .chain(unclean.map(|last| (last.time, last.topic)))
         .chain(rescued.map(|last| (last.time, last.topic)))
         .max_by_key(|(time, _)| *time)?;
+
+    // Brokers create the topic for the first transactional producer.
+    let first_use = timeline.internal_topic_creation(TRANSACTIONS);
+    if first_use.is_some_and(|first_use| time < first_use) {
+        return None;
+    }
+
     let text = format!(
         "Transactions may hang or be incomplete after a doubtful election; the last was at {}.",
         clock(time, subject.now)

@@ -10,6 +10,7 @@ use kraftd_core::types::proof::Proof;
 use kraftd_core::types::{PartitionId, Timestamp, Uuid};
 
 use super::table::Check;
+use crate::facts::directories::{DirectoryChange, DirectoryLoss};
 use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
 use crate::facts::timeline::Since;
@@ -84,31 +85,42 @@ pub(super) fn unclean(subject: &Subject<'_>) -> Option<Finding> {
     Some(with_topics(subject, &found, finding))
 }
 
+/// The evidence that the broker of a changed replica has lost a log directory.
+fn directory_loss(
+    subject: &Subject<'_>,
+    last: &Last<'_, DirectoryChange>,
+) -> Option<DirectoryLoss> {
+    let change = *last.election;
+    let partition = last.topic.partition(PartitionId(change.partition))?;
+    let brokers = partition.replicas().iter();
+    brokers
+        .filter_map(|broker| subject.timeline.directory_loss(*broker, change))
+        .min()
+}
+
 pub(super) fn emptied(subject: &Subject<'_>) -> Option<Finding> {
-    let mut found = recent(subject, &subject.timeline.emptied);
-    found.retain(|last| {
-        let state = last.topic.partition(PartitionId(*last.election));
-        let has_lost = |id: &i32| subject.timeline.has_lost_directory_near(*id, last.time);
-        state.is_some_and(|state| state.replicas().iter().any(has_lost))
-    });
+    let mut found = recent(subject, &subject.timeline.directory_changes);
+    found.retain(|last| directory_loss(subject, last).is_some());
+
     let last = found.first()?;
-    let (topic, index) = (last.topic.name(), last.election);
+    let topic = last.topic.name();
+    let started = match directory_loss(subject, last)? {
+        DirectoryLoss::Observed => "started",
+        DirectoryLoss::Possible => "may have started",
+    };
     let text = format!(
-        "{} had a partition whose only replica started in another log directory; the last was \
-         {topic}-{index} at {}. Unless its files are there, such a partition has lost all \
-         messages.",
+        "{} had a partition whose only replica {started} in another log directory; the last was \
+         {topic}-{} at {}. Unless its files are there, such a partition has lost all messages.",
         count(found.len(), "topic"),
+        last.election.partition,
         clock(last.time, subject.now)
     );
     let advice = format!(
-        "`kraftd history --topic {topic}` lists them. Keep the old volume, which has the only \
-         copy, and tell the owners of the topics: offsets begin at 0 again."
+        "`kraftd history --topic {topic}` lists them. If their offsets begin at 0 again, keep the \
+         old volume, which has the only copy, and tell the owners of the topics."
     );
-    Some(with_topics(
-        subject,
-        &found,
-        Finding::advice(Check::PartitionEmptied, text, &advice),
-    ))
+    let finding = Finding::advice(Check::PartitionEmptied, text, &advice);
+    Some(with_topics(subject, &found, finding))
 }
 
 pub(super) fn rescued(subject: &Subject<'_>) -> Option<Finding> {

@@ -40,7 +40,8 @@ impl Kind {
         match self {
             Self::Assigned => {
                 "This directory's metadata knows the topic id and has that replica on this broker, \
-                 so the partition may lack these messages."
+                 so the partition may lack these messages, unless the folder was copied back or \
+                 the replica was reassigned here again."
             }
             Self::UnknownTopic => {
                 "This directory's metadata does not know the topic id or the partition. Either the \

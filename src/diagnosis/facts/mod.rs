@@ -1,6 +1,7 @@
 //! What is known of a cluster: its metadata and history, its quorum, and measurements at brokers.
 
 mod answers;
+pub mod baseline;
 pub mod broker;
 pub mod broker_view;
 pub mod by_shape;
@@ -8,9 +9,11 @@ pub(super) mod cluster;
 pub(super) mod condition;
 pub(super) mod counts;
 pub mod digest;
+pub(super) mod directories;
 pub(super) mod endings;
 mod entry;
 pub(super) mod fact;
+mod internal_topics;
 pub(super) mod isr_order;
 pub(super) mod layout;
 pub mod listed;

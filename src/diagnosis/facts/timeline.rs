@@ -1,6 +1,6 @@
-//! The history that findings need, from the records of the log alone. Its size is limited.
+//! The history that findings need, from the records of the log. Its size is limited.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::hash::Hash;
 
 use foldhash::quality::FixedState;
@@ -17,17 +17,15 @@ use kraftd_core::types::ids::is_reserved;
 use kraftd_core::types::{Epoch, Offset, Timestamp, Uuid};
 use smallvec::SmallVec;
 
+use super::baseline::Baseline;
+use super::directories::{DirectoryChange, DirectoryHistory, DirectoryLoss};
 use super::endings::Endings;
+use super::internal_topics::InternalTopics;
 use super::isr_order::IsrOrder;
-use super::layout::INTERNAL;
 use super::producer_ids::Blocks;
 
-/// The longest start of a broker.
-const START_MS: u64 = 3_600_000;
 /// A map keeps at least this many entries, and at most twice as many.
 const ENTRIES_MIN: usize = 100_000;
-/// The ids of new topics.
-const TOPICS_MAX: usize = 10_000;
 /// Events and ISR exits of one broker.
 const EVENTS_MAX: usize = 16;
 /// A follower that falls behind leaves its partitions one by one within this time.
@@ -102,10 +100,7 @@ pub struct BrokerPast {
     pub events: VecDeque<(Timestamp, BrokerEvent)>,
     /// Each time that it fell out of sync since its registration, with the first partition.
     pub exits: VecDeque<(Timestamp, PartitionKey)>,
-    /// Those of its last registration.
-    directories: Vec<Uuid>,
-    /// The last registration that lacked one of the previous directories, or may have.
-    lost_directory_at: Option<Timestamp>,
+    directories: DirectoryHistory,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -160,38 +155,6 @@ impl PartitionPast {
     }
 }
 
-/// The past of the topics in [`INTERNAL`], in that order. The record of a deletion has only an id.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct InternalPast {
-    ids: [Option<Uuid>; INTERNAL.len()],
-    /// Of other topics that the history has created.
-    other_ids: BTreeSet<Uuid>,
-    /// Whether a topic was deleted that may be older than the history.
-    has_unnamed_deletion: bool,
-    /// The last deletion; if not exact, a creation that followed the deletion of some topic.
-    pub(crate) deleted: [Option<Since>; INTERNAL.len()],
-}
-
-impl InternalPast {
-    fn create(&mut self, name: &str, id: Uuid, time: Timestamp) {
-        let Some(at) = INTERNAL.iter().position(|it| *it == name) else {
-            return self
-                .other_ids
-                .extend((self.other_ids.len() < TOPICS_MAX).then_some(id));
-        };
-        if self.ids[at].replace(id).is_none() && self.has_unnamed_deletion {
-            self.deleted[at] = Some(Since::at_least(time));
-        }
-    }
-
-    fn delete(&mut self, id: Uuid, time: Timestamp, is_whole: bool) {
-        match self.ids.iter().position(|it| *it == Some(id)) {
-            Some(at) => self.deleted[at] = Some(Since::exactly(time)),
-            None => self.has_unnamed_deletion |= !self.other_ids.remove(&id) && !is_whole,
-        }
-    }
-}
-
 /// A map that forgets the entries that were not written for the longest time.
 #[derive(Clone, Debug, Default)]
 struct Recent<K, V> {
@@ -237,15 +200,17 @@ pub struct Timeline {
     pub(crate) unclean: BTreeMap<Uuid, (Timestamp, i32)>,
     /// The last rescue of each topic. Its election is not in `unclean`.
     pub(crate) rescues: BTreeMap<Uuid, (Timestamp, Rescue)>,
-    /// The last partition of each topic whose only replica has begun in another directory.
-    pub(crate) emptied: BTreeMap<Uuid, (Timestamp, i32)>,
+    /// The last partition of each topic whose only replica got a directory id while it was offline.
+    pub(crate) directory_changes: BTreeMap<Uuid, (Timestamp, DirectoryChange)>,
     /// How the comparisons have ended, but for rescues without a doubt.
     pub(crate) endings: Endings,
     pub producers: Blocks,
     /// What the previous record has announced.
     announced: Option<Rescue>,
     compared: Option<Comparison>,
-    pub(crate) internal: InternalPast,
+    internal: InternalTopics,
+    /// Read on demand; see [`Self::wanted_baseline`].
+    baseline: Option<Baseline>,
     /// The time of a change of a leader, while only changes of partitions have followed it.
     leader_moved: Option<Timestamp>,
     /// The epoch of the quorum's leader, and when it began.
@@ -299,7 +264,7 @@ impl Timeline {
                 let has_moved = moved.is_some() || it.leader != NO_LEADER_CHANGE;
                 self.leader_moved = has_moved.then_some(time);
                 // The same record can end the outage.
-                self.check_emptied(it, time);
+                self.note_directory_change(it, time);
                 if let Some(ended) = compared
                     && ended.announces(it.topic_id, it.partition_id, it.leader)
                     && (announced.is_none() || ended.doubt().is_some())
@@ -315,21 +280,24 @@ impl Timeline {
             Record::Topic(it) => self.internal.create(&it.name, it.topic_id, time),
             Record::RemoveTopic(removed) => {
                 self.endings.forget(removed.topic_id);
-                self.internal
-                    .delete(removed.topic_id, time, self.is_whole());
+                let is_named = self.internal.delete(removed.topic_id, time);
+                if !is_named && !self.is_whole() {
+                    self.internal.note_unnamed_deletion(offset);
+                }
             }
             Record::RegisterBroker(new) => {
                 let is_whole = self.is_whole();
-                let past = self.broker_mut(new.broker_id);
-                let is_unknown = !is_whole && past.directories.is_empty();
-                if is_unknown || past.directories.iter().any(|id| !new.log_dirs.contains(id)) {
-                    past.lost_directory_at = Some(time);
+                let directories = &mut self.broker_mut(new.broker_id).directories;
+                if is_whole {
+                    directories.begin_at_log_start();
                 }
-                past.directories.clone_from(&new.log_dirs);
+                directories.register(&new.log_dirs, offset, time);
                 self.note(new.broker_id, time, BrokerEvent::Registered);
             }
             Record::ProducerIds(block) => self.producers.add(time, block.broker_id),
             Record::UnregisterBroker(it) => {
+                let directories = &mut self.broker_mut(it.broker_id).directories;
+                directories.note_unregistration();
                 self.note(it.broker_id, time, BrokerEvent::Unregistered);
             }
             Record::FenceBroker(it) => self.note(it.id, time, BrokerEvent::Fenced),
@@ -377,6 +345,7 @@ impl Timeline {
     fn change_broker(&mut self, it: &BrokerRegistrationChangeRecord, time: Timestamp, led: bool) {
         let id = it.broker_id;
         if !it.log_dirs.is_empty() {
+            self.broker_mut(id).directories.note_failed_directory();
             self.note(id, time, BrokerEvent::LostDirectory);
         }
         if it.in_controlled_shutdown == 1 {
@@ -448,27 +417,65 @@ impl Timeline {
     }
 
     /// A broker creates the replicas of a missing directory anew, and reports their new place.
-    fn check_emptied(&mut self, change: &PartitionChangeRecord, time: Timestamp) {
-        let (Some(&[new]), None) = (change.directories.as_deref(), &change.replicas) else {
+    fn note_directory_change(&mut self, change: &PartitionChangeRecord, time: Timestamp) {
+        let Some(&[directory]) = change.directories.as_deref() else {
             return;
         };
+        if change.replicas.is_some() || is_reserved(directory) {
+            return;
+        }
+
         let offline = self.offline_since((change.topic_id, change.partition_id));
-        if offline.is_some_and(|since| since.is_exact)
-            && !is_reserved(new)
-            && self.emptied.len() < ENTRIES_MIN
+        if let Some(offline) = offline
+            && offline.is_exact
+            && self.directory_changes.len() < ENTRIES_MIN
         {
-            self.emptied
-                .insert(change.topic_id, (time, change.partition_id));
+            let noted = DirectoryChange {
+                partition: change.partition_id,
+                offline_since: offline.time,
+                time,
+            };
+            self.directory_changes
+                .insert(change.topic_id, (time, noted));
         }
     }
 
-    /// A broker can report the new place of a replica before it registers, or after a long start.
-    pub(crate) fn has_lost_directory_near(&self, broker: i32, time: Timestamp) -> bool {
-        let lost = self
-            .brokers
-            .get(&broker)
-            .and_then(|past| past.lost_directory_at);
-        lost.is_some_and(|lost| lost.0.abs_diff(time.0) < START_MS)
+    /// Whether `broker` has lost a directory in the outage of a changed replica.
+    pub(crate) fn directory_loss(
+        &self,
+        broker: i32,
+        change: DirectoryChange,
+    ) -> Option<DirectoryLoss> {
+        let directories = &self.brokers.get(&broker)?.directories;
+        directories.loss_near(broker, change, self.baseline.as_ref())
+    }
+
+    /// The last deletion of an internal topic. If the time is not exact, it is that of a creation
+    /// that may have followed a deletion.
+    pub(crate) fn internal_topic_deletion(&self, name: &str) -> Option<Since> {
+        self.internal.deletion(name, self.baseline.as_ref())
+    }
+
+    /// When an internal topic was created, if the history shows that it did not exist before.
+    pub(crate) fn internal_topic_creation(&self, name: &str) -> Option<Timestamp> {
+        self.internal.first_creation(name, self.baseline.as_ref())
+    }
+
+    /// If only a snapshot can tell a loss from a harmless change: the lowest end offset that this
+    /// snapshot may have. The oldest such snapshot explains most records. Reading one is expensive,
+    /// so a history without such a change asks for none.
+    pub fn wanted_baseline(&self) -> Option<Offset> {
+        let has_suspicion =
+            !self.directory_changes.is_empty() || self.internal.has_suspected_deletion();
+        if !has_suspicion || self.is_whole() || self.baseline.is_some() {
+            return None;
+        }
+        self.start.map(|(offset, _)| offset)
+    }
+
+    /// Answers [`Self::wanted_baseline`].
+    pub fn set_baseline(&mut self, baseline: Baseline) {
+        self.baseline = Some(baseline);
     }
 
     /// The offset and time from which the history has no gap.
