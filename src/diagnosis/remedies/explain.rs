@@ -7,9 +7,11 @@ use kraftd_core::controller::partitions::replica::ReplicaPhase;
 use kraftd_core::controller::partitions::rules::Rules;
 use kraftd_core::controller::partitions::stop::allows_unclean;
 use kraftd_core::image::{BrokerPhase, FoundPartition, Partition};
+use kraftd_core::types::format::age_ms;
 use kraftd_core::types::{NodeId, NoteKind};
 
 use super::candidates::{change, elected, guess, is_compared, is_new, numbers};
+use super::premise::Premise;
 use crate::facts::condition::Condition;
 use crate::facts::counts::Load;
 use crate::facts::listed::{Listed, PartitionName};
@@ -20,6 +22,8 @@ use crate::remedies::{Action, MayLose, Remedy};
 
 /// An event of a broker this close to a change of its partition counts as the cause.
 const NEIGHBOUR_MS: u64 = 2_000;
+/// A log directory counts as lost only after this time: its volume may just not be mounted yet.
+const DIRECTORY_LOST_MS: u64 = 300_000;
 
 /// The state of a partition that needs attention.
 #[derive(Clone, Debug)]
@@ -289,13 +293,6 @@ fn for_offline(
     let mut remedies = Vec::from_iter(repairs);
     remedies.sort_by_key(|it| it.may_lose as u8);
     let name = PartitionName::of(topic, index);
-    // A stopped broker can return however long it takes, and so can a disk that is only full. The
-    // only replica of a partition starts anew by itself once its disk is replaced.
-    let was_full = |id| subject.facts.filled_disk(id).is_some();
-    let is_given_up = |id| match ReplicaPhase::of(rules.image, partition, id) {
-        ReplicaPhase::DirectoryOffline => partition.replicas().len() > 1 && !was_full(id),
-        phase => phase == ReplicaPhase::Down(BrokerPhase::Unregistered),
-    };
     if is_compared {
         remedies.push(Action::AwaitComparison.into());
     } else if let Some(id) = unclean.filter(|_| !has_old) {
@@ -305,11 +302,44 @@ fn for_offline(
         });
     } else if let Some(id) = unclean {
         remedies.push(Action::ElectUnclean(name, id).into());
-    } else if replicas.clone().all(is_given_up) {
+    } else if replicas.clone().all(|id| is_given_up(subject, found, id)) {
         let ids = others(subject, partition, name.index.unsigned_abs() as usize);
         remedies.extend(ids.map(|ids| Action::Abandon(name, ids).into()));
     }
     remedies
+}
+
+/// Whether the replica on broker `id` counts as lost. A stopped broker can return however long it
+/// takes, and so can a disk that is only full.
+fn is_given_up(subject: &Subject<'_>, found: FoundPartition<'_>, id: i32) -> bool {
+    match ReplicaPhase::of(subject.image(), found.state, id) {
+        // The operator has given up the broker, unless that was a mistake and it still runs.
+        ReplicaPhase::Down(BrokerPhase::Unregistered) => !subject.refutes(Premise::IsDown(id)),
+        // The only replica of a partition starts anew by itself once its disk is replaced.
+        ReplicaPhase::DirectoryOffline => {
+            found.state.replicas().len() > 1
+                && subject.facts.filled_disk(id).is_none()
+                && has_lasting_directory_failure(subject, found, id)
+        }
+        _ => false,
+    }
+}
+
+/// Whether both the outage of the partition and the state of broker `id` have lasted for minutes.
+fn has_lasting_directory_failure(
+    subject: &Subject<'_>,
+    found: FoundPartition<'_>,
+    id: i32,
+) -> bool {
+    let timeline = subject.timeline;
+    let Some(offline) = timeline.offline_since((found.topic.id(), found.index.0)) else {
+        return false;
+    };
+
+    // After a long stop, the outage is old although the broker has only just missed its volume.
+    let last_event = timeline.broker(id).and_then(|past| past.events.back());
+    let since = last_event.map_or(offline.time, |(time, _)| offline.time.max(*time));
+    age_ms(since, subject.as_of) >= DIRECTORY_LOST_MS
 }
 
 /// Whether a candidate has ended cleanly. With ELR, its registration has shown that.

@@ -9,6 +9,7 @@ mod entries;
 mod in_force;
 mod limits;
 mod logins;
+mod losses;
 mod meter;
 mod missing;
 mod plan;

@@ -376,6 +376,7 @@ fn full_disk_is_no_lost_replica() {
         log_dirs: vec![Uuid::from_u128(501)],
         ..Default::default()
     });
+    cluster.wait(300);
     assert!(cluster.explained("t").concat().contains("start it anew"));
     let full = readings::Disk {
         broker: 2,
@@ -471,43 +472,6 @@ fn predicted_leader_follows_a_demotion_in_the_leaders_file() {
         cluster.facts.quorum.java_voters,
     ) = (Some(NodeId(9)), vec![NodeId(9)]);
     assert!(cluster.explained("t")[0].contains("will elect broker 2 by itself"));
-}
-
-#[test]
-fn only_replica_is_emptied_if_its_broker_loses_a_directory_before_or_after() {
-    for (steps, is_emptied) in [("am", true), ("ma", true), ("ar", false), ("m", false)] {
-        let mut cluster = Cluster::new("-");
-        cluster.topic("t", &[&[1]]);
-        cluster.take_offline("t", &[1], 1);
-        let (topic_id, other) = (
-            cluster.image.topic_by_name("t").unwrap().id(),
-            Uuid::from_u128(501),
-        );
-        for step in steps.chars() {
-            match step {
-                // It assigns the replica, or registers with both directories or with one missing.
-                'a' => cluster.add(PartitionChangeRecord {
-                    topic_id,
-                    partition_id: 0,
-                    leader: 1,
-                    isr: Some(vec![1]),
-                    directories: Some(vec![other]),
-                    ..Default::default()
-                }),
-                'r' => cluster.register(1, '-', 29),
-                _ => cluster.add(RegisterBrokerRecord {
-                    broker_id: 1,
-                    log_dirs: vec![other],
-                    ..Default::default()
-                }),
-            }
-        }
-        assert_eq!(
-            cluster.checks().contains(&"partition-emptied"),
-            is_emptied,
-            "{steps}"
-        );
-    }
 }
 
 #[test]

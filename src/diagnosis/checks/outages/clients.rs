@@ -12,6 +12,7 @@ use crate::checks::table::Check;
 use crate::facts::broker::BrokerFacts;
 use crate::facts::condition::Condition;
 use crate::facts::fact::Fact;
+use crate::facts::layout::TRANSACTIONS;
 use crate::facts::listed::PartitionName;
 use crate::facts::settings::OFFSETS_PARTITIONS;
 use crate::facts::subject::Subject;
@@ -136,6 +137,18 @@ pub(super) fn coordinators(subject: &Subject<'_>) -> Vec<Finding> {
 }
 
 pub(super) fn transactions(subject: &Subject<'_>) -> Vec<Finding> {
+    // A coordinator that cannot write ends no transaction, not even one that it has committed.
+    let coordinators_are_blocked = subject.counts.of_name(TRANSACTIONS).is_some_and(|counts| {
+        counts[Condition::Offline as usize] + counts[Condition::UnderMinIsr as usize] > 0
+    });
+    let next_step = if coordinators_are_blocked {
+        "Do not abort it yet: its coordinator may be waiting for a partition of \
+         __transaction_state that rejects writes. Repair that topic first."
+    } else {
+        "Abort it only after a user who sees all transactions has confirmed that it hangs: see \
+         docs/guide/power-cut.md."
+    };
+
     let mut found = of_stalls(
         subject,
         |broker| &broker.transactions,
@@ -144,8 +157,7 @@ pub(super) fn transactions(subject: &Subject<'_>) -> Vec<Finding> {
                 format!("An open transaction blocks consumers with read_committed in {names}.");
             let advice = format!(
                 "In {}-{}, it has stood at offset {} for at least {}, longer than \
-             transaction.max.timeout.ms, and hides up to {}. Abort it only after a user who sees \
-             all transactions has confirmed that it hangs: see docs/guide/power-cut.md.",
+                 transaction.max.timeout.ms, and hides up to {}. {next_step}",
                 first.topic,
                 first.index,
                 number(first.offset),
@@ -155,6 +167,7 @@ pub(super) fn transactions(subject: &Subject<'_>) -> Vec<Finding> {
             Finding::new(Check::TransactionHanging, Severity::Critical, text, advice)
         },
     );
+
     // Below min ISR, no transaction can end.
     let rejects_writes = |name: &str| {
         subject
