@@ -187,9 +187,9 @@ mod tests {
             lists_all: false,
         };
 
-        let findings = diagnose(&subject, &Default::default()).findings;
-        let mut checks = findings.iter().map(|finding| finding.check);
-        checks.any(|check| check == Check::InternalTopicDeleted)
+        let verdict = diagnose(&subject, &Default::default());
+        let mut findings = verdict.findings().iter();
+        findings.any(|finding| finding.check == Check::InternalTopicDeleted)
     }
 
     #[test]
