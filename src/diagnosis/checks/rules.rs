@@ -288,7 +288,10 @@ fn obstacle(kind: NoteKind, detail: &str) -> (String, String) {
         ),
         NoteKind::QueryRejected => (
             format!("rejected the controller ({detail})"),
-            format!("Correct the login in the file of {BROKER_CLIENT_CONFIG}"),
+            format!(
+                "Unless the broker needs a valid certificate, correct the credentials in the file of \
+                 {BROKER_CLIENT_CONFIG}"
+            ),
         ),
         NoteKind::QueryDenied => (
             format!("denied the controller access to the topic {detail}"),

@@ -131,7 +131,8 @@ fn lost_records(view: &BrokerView) -> Option<Finding> {
 fn silence(view: &BrokerView) -> Option<Finding> {
     let error = view.error.as_ref().filter(|_| view.is_unanswered)?;
     let text = format!("No broker answers, so all else is the last known state. {error}.");
-    let advice = "Check that the brokers run, and that this machine reaches them with its login.";
+    let advice = "Unless that error names the cause, check that the brokers run, and that this \
+                  machine reaches them.";
     Some(Finding::new(
         Check::NoBroker,
         Severity::Critical,

@@ -114,7 +114,8 @@ fn mention_election(
 const WAIT_ADVICE: &str = "The wait lasts up to a minute after the start of a broker, up to 5 \
     minutes while a broker loads its logs, or as long as kraftd.election.compare.ms says.";
 const REFILLED: &str = "A leader fills such a replica. An offline partition needs the old disk or \
-    `kraftd elect`: do not enable unclean elections.";
+    `kraftd elect`: do not enable unclean elections. See \
+    docs/guide/emergencies.md#a-disk-was-replaced.";
 
 fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
     let mut offline = subject.partitions(&lists[Condition::Offline as usize]);

@@ -19,8 +19,9 @@ use kraftd_core::types::quote;
 
 use super::doubts::Doubts;
 use super::exemption::Exemption;
-use super::rights::{self, GROUP_PREFIX, Rights};
+use super::rights::{self, Rights};
 use crate::Check;
+use crate::facts::meter::GROUP_PREFIX;
 use crate::facts::subject;
 
 /// The brokers with replicas whose disk the controller could not recognize. Reads all partitions.

@@ -18,6 +18,7 @@ use kraftd_core::types::shell::word;
 use kraftd_core::types::{Offset, Principal};
 
 use crate::access::describe;
+use crate::facts::meter::GROUP_PREFIX;
 
 /// A trial reads so many topics, from among the first partitions that the broker leads.
 const TOPICS_TRIED: usize = 8;
@@ -30,8 +31,7 @@ const PROBES: [&str; 3] = ["kraftd-probe", "probe-kraftd", "0-kraftd-probe"];
 const NAMES_BYTES_MAX: usize = 4_000;
 const READING: [Operation; 2] = [Operation::Describe, Operation::Read];
 const DESCRIBING: [Operation; 2] = [Operation::Describe, Operation::DescribeConfigs];
-/// The check `coordinator-failed` describes invented groups with this prefix.
-pub(super) const GROUP_PREFIX: &str = "kraftd-probe-";
+/// Has the prefix of the groups that the check `coordinator-failed` invents.
 const PROBE_GROUP: &str = "kraftd-probe-trial";
 const FIRST_ACL: &str = "docs/security.md#the-first-acl-on-a-resource";
 

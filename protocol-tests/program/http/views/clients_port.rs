@@ -69,11 +69,15 @@ fn log_of_a_deleted_topic_is_not_hidden_and_the_healthy_answer_is_short() {
     let [controller, broker] = &site.client_options;
     let text = output(&["status", controller, broker]).out;
     let lines = Vec::from_iter(text.lines().take_while(|line| !line.is_empty()));
+    let (not_covered, others) = lines.split_last().unwrap();
     assert!(
-        lines.len() <= 4 && lines.iter().all(|line| line.len() < 80),
+        others.len() <= 3 && others.iter().all(|line| line.len() < 80),
         "{text}"
     );
-    assert_eq!(lines.last(), Some(&kraftd_diagnosis::BORDER));
+    assert!(
+        not_covered.starts_with("Not covered:") && not_covered.ends_with("recent changes."),
+        "{text}"
+    );
     let page = site.client(View::ClientObserver).unwrap();
     page.get("/").assert(200, "consumer offsets and messages");
     // The brokers describe the topic with the line of their files.

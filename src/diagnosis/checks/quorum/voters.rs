@@ -510,11 +510,13 @@ pub(super) fn other_addresses(quorum: &Quorum<'_>) -> Vec<Finding> {
         (answer.way == Way::Given || (quorum.voters.is_empty() && !quorum.is_outside))
             && !addresses.any(|it| *it == answer.address)
     });
-    let mut advice =
-        "Check the address and the client's settings, and that a controller runs there.".to_owned();
+    let mut advice = "Unless that error names the cause, check the address, and that a controller \
+                      runs there."
+        .to_owned();
     if quorum.voters.is_empty() && !quorum.views.is_empty() {
         advice += &format!(" {AFTER_FATAL_FAULT}");
     }
+
     let found = answers.filter_map(|answer| {
         let address = &answer.address;
         Some(match &answer.view {

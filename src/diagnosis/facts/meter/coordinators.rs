@@ -30,18 +30,18 @@ const LOADING_MS: u64 = 600_000;
 /// Limits the size of a request. The topic usually has 50.
 const PARTITIONS_MAX: usize = 2_000;
 /// The manual names the prefix for an ACL. Seven digits of base 31 can add any 32-bit number.
-const PREFIX: &str = "kraftd-probe-";
+pub(crate) const GROUP_PREFIX: &str = "kraftd-probe-";
 const DIGITS: u32 = 7;
 const ZERO: char = 'A';
 
 /// Kafka takes the hash of a group modulo the number of partitions that the broker saw at its
 /// start. This name has the hash `index`, so it belongs to that partition with any such number.
 fn group_of(index: i32) -> String {
-    let zeros = format!("{PREFIX}{}", ZERO.to_string().repeat(DIGITS as usize));
+    let zeros = format!("{GROUP_PREFIX}{}", ZERO.to_string().repeat(DIGITS as usize));
     let rest = index.wrapping_sub(string_hash(&zeros)).cast_unsigned();
     let digits = (0..DIGITS).rev().map(|place| rest / 31_u32.pow(place) % 31);
     let letters = digits.filter_map(|digit| char::from_u32(u32::from(ZERO) + digit));
-    PREFIX.chars().chain(letters).collect()
+    GROUP_PREFIX.chars().chain(letters).collect()
 }
 
 /// The same error under the same leader epoch.

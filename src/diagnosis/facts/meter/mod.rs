@@ -28,7 +28,7 @@ use kraftd_core::image::BrokerPhase;
 use kraftd_core::types::{BrokerEpoch, Instant, NodeId, Uuid};
 
 pub(crate) use self::catch_up::STUCK_MS;
-pub(crate) use self::coordinators::OFFSETS_TOPIC;
+pub(crate) use self::coordinators::{GROUP_PREFIX, OFFSETS_TOPIC};
 pub use self::disks::Urgency;
 use self::gauge::{Gauge, Limits, Moment, Reported};
 pub use self::gauge::{Present, Wait};

@@ -2,7 +2,7 @@
 
 use kraftd_core::controller::partitions::replica::ReplicaPhase;
 use kraftd_core::image::{FoundPartition, Partition};
-use kraftd_core::types::ids::base64url;
+use kraftd_core::types::ids::{base64url, is_reserved};
 use kraftd_diagnosis::facts::by_shape::ByShape;
 use kraftd_diagnosis::facts::listed::{Listed, is_internal};
 use kraftd_diagnosis::remedies::explain::onset;
@@ -171,7 +171,9 @@ fn replica(page: &Page<'_>, partition: Partition<'_>, id: i32) -> Markup {
         (partition.adding().contains(&id), "adding"),
         (partition.removing().contains(&id), "removing"),
     ];
-    let directory = partition.directory_of(id).filter(|it| !it.is_nil());
+    let directory = partition
+        .directory_of(id)
+        .filter(|directory| !is_reserved(*directory));
     html! {
         span.replica.missing[is_missing]
             title=[directory.map(|it| format!("Directory {}", base64url(it)))] {
