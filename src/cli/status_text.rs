@@ -135,9 +135,7 @@ impl Report<'_> {
         let text = format!("{} [{}]", headline(lead, self.subject), lead.check);
         self.out.titled(entry.severity(), &title, &text);
 
-        for (_, effect) in entry.effects() {
-            self.effect(effect, 2);
-        }
+        self.effects(entry);
         for other in entry.others() {
             self.out
                 .prose(2, &format!("{} [{}]", other.text, other.check));
@@ -154,6 +152,22 @@ impl Report<'_> {
         }
         for warning in entry.warnings() {
             self.out.prose(2, warning);
+        }
+    }
+
+    /// Only the worst effect has examples, unless the user wants all.
+    fn effects(&mut self, entry: &Entry<'_>) {
+        let mut counts = Vec::new();
+        for (position, (_, effect)) in entry.effects().into_iter().enumerate() {
+            if position == 0 || self.lists_all() {
+                self.effect(effect, 2);
+            } else {
+                counts.push(format!("{}.", effect.count_text));
+            }
+        }
+
+        if !counts.is_empty() {
+            self.out.prose(2, &counts.join(" "));
         }
     }
 

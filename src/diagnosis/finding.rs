@@ -7,7 +7,7 @@ use kraftd_core::types::Timestamp;
 use super::checks::table::Check;
 use super::facts::condition::Condition;
 use super::facts::listed::{Listed, PartitionName};
-use super::facts::timeline::Since;
+use super::facts::since::Since;
 use super::remedies::{self, Bootstrap, Remedy};
 
 /// The worst first.
@@ -73,7 +73,10 @@ pub struct Finding {
 pub struct Effect {
     pub condition: Condition,
     pub partitions: Listed,
+    /// Ends with examples of the partitions.
     pub text: String,
+    /// The start of `text`, such as `2 partitions are offline`.
+    pub count_text: String,
 }
 
 impl Finding {

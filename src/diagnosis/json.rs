@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::facts::condition::Condition;
 use super::facts::counts::Counts;
 use super::facts::listed::{Listed, names};
-use super::facts::timeline::Since;
+use super::facts::since::Since;
 use super::finding::{Finding, Severity};
 use super::remedies::explain::Explanation;
 use super::remedies::{Bootstrap, Connection, Shared};

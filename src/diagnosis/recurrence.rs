@@ -7,6 +7,7 @@ use kraftd_core::types::Timestamp;
 use kraftd_core::types::format::{age_ms, clock};
 
 use super::checks::table::Check;
+use super::facts::cluster::PastProblem;
 use super::facts::subject::Subject;
 use super::facts::timeline::BrokerEvent;
 use super::finding::{Finding, Severity};
@@ -27,8 +28,7 @@ pub struct Recurrences {
 }
 
 struct Occurrence {
-    last: Finding,
-    last_seen: Timestamp,
+    last: PastProblem,
     /// Whether the newest verdict had the problem.
     is_present: bool,
     has_returned: bool,
@@ -39,7 +39,7 @@ impl Recurrences {
     pub fn note(&mut self, subject: &Subject<'_>, verdict: &Verdict) {
         let now = subject.now;
         let mut earlier = std::mem::take(&mut self.seen);
-        earlier.retain(|_, occurrence| age_ms(occurrence.last_seen, now) < HOLD_MS);
+        earlier.retain(|_, occurrence| occurrence.is_recent(now));
 
         for problem in verdict.problems() {
             let Some(node) = problem.node() else {
@@ -53,8 +53,7 @@ impl Recurrences {
 
             let before = earlier.remove(&key);
             let occurrence = Occurrence {
-                last: problem.clone(),
-                last_seen: now,
+                last: remember(problem, now),
                 is_present: true,
                 has_returned: before.is_some_and(|old| old.has_returned || !old.is_present),
             };
@@ -67,32 +66,53 @@ impl Recurrences {
         }
     }
 
-    /// The problems that have returned, worded for a moment at which they are absent.
-    pub fn held(&self, now: Timestamp) -> Vec<Finding> {
-        let held = self.seen.values().filter(|occurrence| {
-            occurrence.has_returned && age_ms(occurrence.last_seen, now) < HOLD_MS
-        });
-        held.map(|occurrence| occurrence.as_absent(now)).collect()
+    /// The problems that have returned, and have not stayed away for long enough since.
+    pub fn held(&self, now: Timestamp) -> Vec<PastProblem> {
+        let occurrences = self.seen.values();
+        let held =
+            occurrences.filter(|occurrence| occurrence.has_returned && occurrence.is_recent(now));
+        held.map(|occurrence| occurrence.last.clone()).collect()
     }
 }
 
 impl Occurrence {
-    /// Has no effects and no remedies, because their premise does not hold at the moment.
-    fn as_absent(&self, now: Timestamp) -> Finding {
-        let last = &self.last;
-        let text = format!(
-            "A problem comes and goes, and was last seen at {}: {}",
-            clock(self.last_seen, now),
-            last.text
-        );
-        Finding {
-            absent_since: Some(self.last_seen),
-            brokers: last.brokers.clone(),
-            controller: last.controller,
-            topics: last.topics.clone(),
-            ..Finding::new(last.check, last.severity, text, ADVICE)
-        }
+    fn is_recent(&self, now: Timestamp) -> bool {
+        age_ms(self.last.last_seen, now) < HOLD_MS
     }
+}
+
+fn remember(problem: &Finding, now: Timestamp) -> PastProblem {
+    PastProblem {
+        check: problem.check.name(),
+        is_critical: problem.severity == Severity::Critical,
+        text: problem.text.clone(),
+        last_seen: now,
+        brokers: problem.brokers.clone(),
+        controller: problem.controller,
+        topics: problem.topics.clone(),
+    }
+}
+
+/// The finding has no effects and no remedies, because their premise does not hold at the moment.
+fn recall(past: &PastProblem, now: Timestamp) -> Option<Finding> {
+    let severity = if past.is_critical {
+        Severity::Critical
+    } else {
+        Severity::Degraded
+    };
+    let text = format!(
+        "A problem comes and goes, and was last seen at {}: {}",
+        clock(past.last_seen, now),
+        past.text
+    );
+
+    Some(Finding {
+        absent_since: Some(past.last_seen),
+        brokers: past.brokers.clone(),
+        controller: past.controller,
+        topics: past.topics.clone(),
+        ..Finding::new(Check::named(past.check)?, severity, text, ADVICE)
+    })
 }
 
 /// Whether the finding is an occurrence of a problem. A rolling restart shows some findings twice
@@ -124,7 +144,8 @@ fn has_new_leader(subject: &Subject<'_>) -> bool {
 
 /// Adds each recurring problem that the rules have not found this time.
 pub(super) fn add_absent(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
-    for held in &subject.facts.recurring {
+    let recurring = subject.facts.recurring.iter();
+    for held in recurring.filter_map(|past| recall(past, subject.now)) {
         let is_present = findings
             .iter()
             .any(|found| found.check == held.check && found.node() == held.node());
@@ -132,7 +153,7 @@ pub(super) fn add_absent(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
         let is_in_scope = held.brokers.is_empty() || subject.concerns(&held.brokers);
 
         if is_in_scope && !is_present {
-            findings.push(held.clone());
+            findings.push(held);
         }
     }
 }

@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use super::{Operation, Resource};
+use kraftd_core::controller::security::authorize::{Operation, Resource};
 
 /// The nodes whose static config counts for an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

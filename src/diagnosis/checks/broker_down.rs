@@ -9,9 +9,10 @@ use kraftd_core::types::silence::STOP_EVIDENCE_MS;
 use kraftd_core::types::{NodeId, NoteKind};
 
 use super::table::Check;
+use crate::facts::since::Since;
 use crate::facts::subject::Subject;
 use crate::facts::survey::Lists;
-use crate::facts::timeline::{BrokerEvent, Since};
+use crate::facts::timeline::BrokerEvent;
 use crate::finding::{Finding, Severity};
 use crate::plan::check_drain;
 use crate::remedies::premise::Premise;
@@ -21,7 +22,8 @@ use crate::remedies::{Action, Remedy};
 /// this time does that suggest a change of `process.roles`.
 const ROLE_CHANGE_MS: u64 = 5 * 60_000;
 
-const GHOST_ADVICE: &str = "It has no replicas, but can get new ones and block upgrades. If it was retired, unregister it:";
+const GHOST_ADVICE: &str = "It has no replicas, but can get new ones and block upgrades. If it was \
+    retired, unregister it:";
 const DEAD_FOR_GOOD: &str = "docs/guide/emergencies.md#a-broker-is-dead-for-good";
 
 pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &Lists) -> Finding {

@@ -14,8 +14,8 @@ use super::table::Check;
 use crate::facts::counts::Load;
 use crate::facts::layout::INTERNAL;
 use crate::facts::needs::Need;
+use crate::facts::since::Since;
 use crate::facts::subject::{Subject, brokers_have};
-use crate::facts::timeline::Since;
 use crate::finding::Finding;
 use crate::remedies::Action;
 

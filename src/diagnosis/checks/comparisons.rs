@@ -10,8 +10,8 @@ use super::elections::{LOSS_MS, recent, with_topics};
 use super::table::Check;
 use crate::facts::layout::TRANSACTIONS;
 use crate::facts::listed::PartitionName;
+use crate::facts::since::Since;
 use crate::facts::subject::Subject;
-use crate::facts::timeline::Since;
 use crate::finding::Finding;
 use crate::remedies::Action;
 

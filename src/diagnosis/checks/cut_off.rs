@@ -7,8 +7,8 @@ use kraftd_core::types::{NodeId, NoteKind};
 
 use super::table::Check;
 use crate::facts::cluster::ClusterFacts;
+use crate::facts::since::Since;
 use crate::facts::subject::Subject;
-use crate::facts::timeline::Since;
 use crate::finding::{Finding, Severity};
 use crate::remedies::Action;
 

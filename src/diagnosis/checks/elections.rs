@@ -11,9 +11,9 @@ use kraftd_core::types::{PartitionId, Timestamp, Uuid};
 
 use super::table::Check;
 use crate::facts::directories::{DirectoryChange, DirectoryLoss};
+use crate::facts::since::Since;
 use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
-use crate::facts::timeline::Since;
 use crate::finding::Finding;
 
 /// For how long a past loss of messages is reported.

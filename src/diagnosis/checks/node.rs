@@ -8,7 +8,7 @@ use kraftd_core::types::{BrokerNote, NodeId, NoteKind, Timestamp};
 
 use super::table::Check;
 use crate::facts::node::OwnNode;
-use crate::facts::timeline::Since;
+use crate::facts::since::Since;
 use crate::finding::{Finding, Severity};
 use crate::health::{self, Applied};
 

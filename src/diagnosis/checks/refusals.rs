@@ -10,7 +10,7 @@ use kraftd_core::types::{NodeId, Principal, Timestamp};
 
 use super::table::Check;
 use crate::facts::quorum::QuorumView;
-use crate::facts::timeline::Since;
+use crate::facts::since::Since;
 use crate::finding::{Finding, Severity};
 
 /// A client that several controllers refuse for the same reason is one finding.

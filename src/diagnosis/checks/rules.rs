@@ -289,8 +289,8 @@ fn obstacle(kind: NoteKind, detail: &str) -> (String, String) {
         NoteKind::QueryRejected => (
             format!("rejected the controller ({detail})"),
             format!(
-                "Unless the broker needs a valid certificate, correct the credentials in the file of \
-                 {BROKER_CLIENT_CONFIG}"
+                "Unless the broker needs a valid certificate, correct the credentials in the \
+                 file of {BROKER_CLIENT_CONFIG}"
             ),
         ),
         NoteKind::QueryDenied => (

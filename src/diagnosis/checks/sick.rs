@@ -219,14 +219,14 @@ fn effects(subject: &Subject<'_>, sick: &Diagnosis) -> Vec<Effect> {
         (Condition::UnderReplicated, short, state),
     ];
     let all = all.into_iter().filter(|it| it.1.count > 0);
-    Vec::from_iter(all.map(|(condition, it, what)| Effect {
-        condition,
-        text: format!(
-            "{} {what}: {}.",
-            count(it.count, "partition"),
-            it.examples()
-        ),
-        partitions: it,
+    Vec::from_iter(all.map(|(condition, partitions, what)| {
+        let count_text = format!("{} {what}", count(partitions.count, "partition"));
+        Effect {
+            condition,
+            text: format!("{count_text}: {}.", partitions.examples()),
+            count_text,
+            partitions,
+        }
     }))
 }
 

@@ -19,9 +19,9 @@ use crate::facts::layout::THROTTLED;
 use crate::facts::listed::Listed;
 use crate::facts::needs::Need;
 use crate::facts::progress;
+use crate::facts::since::Since;
 use crate::facts::subject::Subject;
 use crate::facts::survey::{Cause, Lists, Scope, Survey};
-use crate::facts::timeline::Since;
 use crate::finding::{Effect, Finding, Severity};
 use crate::remedies::candidates::is_compared;
 use crate::remedies::explain::{earliest, shortage, would_erase};
@@ -308,45 +308,47 @@ fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Li
     };
 }
 
+/// ` (1 in sync, 2 needed)` if that is true of all these partitions, and else nothing.
+fn common_shortage(subject: &Subject<'_>, listed: &Listed) -> String {
+    let partitions = subject.partitions(listed);
+    let shortages = BTreeSet::from_iter(partitions.map(|found| shortage(subject, found)));
+    match shortages.first() {
+        Some(only) if shortages.len() == 1 && !listed.is_cut() => format!(" ({only})"),
+        _ => String::new(),
+    }
+}
+
 fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
     for (condition, listed) in Condition::ALL.into_iter().zip(lists) {
-        if listed.count == 0 {
+        let total = listed.count;
+        if total == 0 {
             continue;
         }
-        let more = if finding.effects.is_empty() {
-            ""
+
+        let mut detail = String::new();
+        let count_text = if condition == Condition::UnderMinIsr {
+            detail = common_shortage(subject, listed);
+            let verb = form(total, "rejects", "reject");
+            format!("{} {verb} acks=all", count(total, "partition"))
         } else {
-            "more "
+            let more = if finding.effects.is_empty() {
+                ""
+            } else {
+                "more "
+            };
+            let noun = form(total, "partition is", "partitions are");
+            format!("{} {more}{noun} {}", number(total), condition.label())
         };
-        let (total, verb) = (listed.count, form(listed.count, "is", "are"));
-        let names = listed.examples();
-        let text = match condition {
-            Condition::UnderMinIsr => {
-                let mut needs = BTreeSet::new();
-                needs.extend(subject.partitions(listed).map(|it| shortage(subject, it)));
-                let common = needs.first().filter(|_| needs.len() == 1);
-                let common = common.filter(|_| !listed.is_cut());
-                format!(
-                    "{} {} acks=all: {names}{}.",
-                    count(total, "partition"),
-                    form(total, "rejects", "reject"),
-                    common.map(|it| format!(" ({it})")).unwrap_or_default()
-                )
-            }
-            _ => format!(
-                "{} {more}{} {verb} {}: {names}.",
-                number(total),
-                form(total, "partition", "partitions"),
-                condition.label()
-            ),
-        };
+
         finding.severity = finding.severity.min(Severity::of(condition));
         finding.effects.push(Effect {
             condition,
             partitions: listed.clone(),
-            text,
+            text: format!("{count_text}: {}{detail}.", listed.examples()),
+            count_text,
         });
     }
+
     let names = lists.iter().flat_map(Listed::topics);
     finding.topics = BTreeSet::from_iter(names).into_iter().cloned().collect();
     let offline = lists[Condition::Offline as usize].names().next();

@@ -1,12 +1,14 @@
 //! All that is known of a cluster beside its metadata. Commands and nodes fill the same type.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use kraftd_common::reason::PortSymptom;
 use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
 use kraftd_core::image::Image;
 use kraftd_core::records::readings::Disk;
 use kraftd_core::records::readings::Settings;
+use kraftd_core::types::Timestamp;
 use kraftd_core::types::report::Refusal;
 
 use super::broker::{BrokerFacts, Brokers, Replication};
@@ -17,7 +19,6 @@ use super::quorum::QuorumView;
 use super::settings::ControllerSettings;
 use super::source::Source;
 use super::voter::Answer;
-use crate::finding::Finding;
 
 /// The followers that are in sync and stand still, but have no diagnosis.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -25,6 +26,19 @@ pub struct Suspects {
     pub brokers: BTreeSet<i32>,
     /// No further sample follows, so the suspicion stays open.
     pub has_ended: bool,
+}
+
+/// What a running node remembers of a finding.
+#[derive(Clone, Debug)]
+pub struct PastProblem {
+    /// The name of the check.
+    pub check: &'static str,
+    pub is_critical: bool,
+    pub text: String,
+    pub last_seen: Timestamp,
+    pub brokers: Vec<i32>,
+    pub controller: Option<i32>,
+    pub topics: Vec<Arc<str>>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -41,8 +55,8 @@ pub struct ClusterFacts {
     pub node: Option<OwnNode>,
     /// Of the controllers that have told them.
     pub controller_settings: BTreeMap<i32, ControllerSettings>,
-    /// See [`crate::Recurrences::held`]. Empty for a command.
-    pub recurring: Vec<Finding>,
+    /// The problems that keep returning. Empty for a command.
+    pub recurring: Vec<PastProblem>,
 }
 
 impl ClusterFacts {

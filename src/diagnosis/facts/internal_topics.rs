@@ -8,7 +8,7 @@ use kraftd_core::types::{Offset, Timestamp, Uuid};
 
 use super::baseline::Baseline;
 use super::layout::INTERNAL;
-use super::timeline::Since;
+use super::since::Since;
 
 /// How many ids of other new topics are kept.
 const TOPICS_MAX: usize = 10_000;

@@ -29,6 +29,7 @@ pub mod quorum;
 pub mod report;
 pub mod series;
 pub mod settings;
+pub(crate) mod since;
 pub mod source;
 pub(super) mod subject;
 pub(super) mod survey;

@@ -12,7 +12,6 @@ use kraftd_core::records::batch::Batch;
 use kraftd_core::records::comparison::Comparison;
 use kraftd_core::records::rescue::Rescue;
 use kraftd_core::records::{BrokerRegistrationChangeRecord, PartitionChangeRecord, Record};
-use kraftd_core::types::format::clock;
 use kraftd_core::types::ids::is_reserved;
 use kraftd_core::types::{Epoch, Offset, Timestamp, Uuid};
 use smallvec::SmallVec;
@@ -23,6 +22,7 @@ use super::endings::Endings;
 use super::internal_topics::InternalTopics;
 use super::isr_order::IsrOrder;
 use super::producer_ids::Blocks;
+use super::since::Since;
 
 /// A map keeps at least this many entries, and at most twice as many.
 const ENTRIES_MIN: usize = 100_000;
@@ -33,34 +33,6 @@ const EXIT_MS: i64 = 30_000;
 
 /// A topic id and a partition index.
 pub(crate) type PartitionKey = (Uuid, i32);
-
-/// When a state began.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Since {
-    pub time: Timestamp,
-    /// Otherwise it may have begun earlier.
-    pub is_exact: bool,
-}
-
-impl Since {
-    pub const fn exactly(time: Timestamp) -> Self {
-        let is_exact = true;
-        Self { time, is_exact }
-    }
-
-    pub const fn at_least(time: Timestamp) -> Self {
-        let is_exact = false;
-        Self { time, is_exact }
-    }
-
-    /// ` since 21:55:10 UTC`, or nothing if the time is unknown.
-    pub fn clause(since: Option<Self>, now: Timestamp) -> String {
-        since.map_or_else(String::new, |it| {
-            let bound = if it.is_exact { "" } else { "at least " };
-            format!(" since {bound}{}", clock(it.time, now))
-        })
-    }
-}
 
 /// What happened to a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,9 +15,10 @@ use super::premise::Premise;
 use crate::facts::condition::Condition;
 use crate::facts::counts::Load;
 use crate::facts::listed::{Listed, PartitionName};
+use crate::facts::since::Since;
 use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
-use crate::facts::timeline::{BrokerEvent, Since};
+use crate::facts::timeline::BrokerEvent;
 use crate::remedies::{Action, MayLose, Remedy};
 
 /// An event of a broker this close to a change of its partition counts as the cause.

@@ -11,7 +11,7 @@ use super::table::Check;
 use super::{node, refusals};
 use crate::facts::cluster::ClusterFacts;
 use crate::facts::members::Quorum;
-use crate::facts::timeline::Since;
+use crate::facts::since::Since;
 use crate::finding::{Finding, Severity};
 use crate::health;
 use crate::remedies::Action;

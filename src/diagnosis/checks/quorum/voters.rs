@@ -152,8 +152,8 @@ const fn next_step(symptom: Option<PortSymptom>) -> &'static str {
             "Check that its machine runs, and its host name, the network and firewalls."
         }
         None => {
-            "Check whether it runs. If it does, read its log, and check its disk and its connection \
-             to the other voters."
+            "Check whether it runs. If it does, read its log, and check its disk and its \
+             connection to the other voters."
         }
     }
 }

@@ -4,6 +4,7 @@ mod changes;
 mod constraints;
 mod error;
 mod expiry;
+mod failure;
 pub mod fuzz;
 mod host;
 mod load;
@@ -27,8 +28,9 @@ use std::{fmt, io};
 
 use arc_swap::ArcSwap;
 pub(super) use error::ConnectError;
-pub use error::{AcceptError, TlsConfigError, TlsFailure};
+pub use error::{AcceptError, TlsConfigError};
 pub use expiry::{Expiry, Urgency};
+pub use failure::TlsFailure;
 use kraftd_core::types::Principal;
 use load::Loaded;
 use reload::Watch;
