@@ -21,8 +21,8 @@ pub(super) const DELAY_MS_MAX: u64 = 5_000;
 /// UnregisterController needs metadata.version 4.4-IV2.
 const UNREGISTER_SINCE: i16 = 33;
 
-const AFTER_FATAL_FAULT: &str = "After a Java controller's fatal fault, a start can drop committed \
-    metadata: first read docs/recovery.md#java-voters.";
+const AFTER_FATAL_FAULT: &str = "If its log ends with Java's \"fatal fault\", a start can drop \
+    committed metadata: first read docs/recovery.md#java-voters.";
 
 pub(super) fn finding(check: Check, text: String, advice: &str) -> Finding {
     let severity = match check.is_advice() {
@@ -200,8 +200,9 @@ pub(super) fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Optio
     }
 
     let mut found = finding(Check::Unreachable, what, next_step(symptom(member)));
-    let is_leaderless = quorum.leader().is_none();
-    if is_leaderless || !quorum.java_voters().is_empty() {
+    let may_run_java = quorum.leader().is_none() || !quorum.java_voters().is_empty();
+    let may_have_ended = symptom(member) != Some(PortSymptom::Silent);
+    if may_run_java && may_have_ended {
         warn_of_fatal_fault(&mut found);
     }
     Some(found)
