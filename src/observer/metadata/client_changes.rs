@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
-use kraftd_core::image::{Acl, ConfigResource, configs};
+use kraftd_core::image::{Acl, Acls, ConfigResource, configs};
 use kraftd_core::keys::TOPIC_KEYS;
 use kraftd_core::types::features::ELR_VERSION;
 use kraftd_core::types::format::{clock, number};
@@ -62,6 +62,7 @@ impl ChangeLog {
         Some(RecentChanges::select(
             &self.events[..applied],
             self.missing_until,
+            seen.image().acls(),
             scope,
             seen.subject().as_of,
         ))
@@ -82,10 +83,12 @@ pub struct RecentChanges {
 }
 
 impl RecentChanges {
-    /// Selects from `events`, of which the oldest is first. The window ends at `end`.
+    /// Selects from `events`, of which the oldest is first. The window ends at `end`, when the
+    /// cluster has `acls`.
     pub(super) fn select(
         events: &[Arc<Event>],
         missing_until: Option<Timestamp>,
+        acls: &Acls,
         scope: Scope<'_>,
         end: Timestamp,
     ) -> Self {
@@ -105,6 +108,7 @@ impl RecentChanges {
             event.time >= window_start
                 && can_break_clients(&event.change)
                 && !is_for_elr(event)
+                && !is_of_restored_acl(&event.change, acls)
                 && concerns(&event.change, scope)
         });
         let shown = selected.by_ref().take(SHOWN_MAX).cloned().collect();
@@ -181,6 +185,18 @@ fn can_break_clients(change: &Change) -> bool {
         }
         _ => false,
     }
+}
+
+/// The list has no new ALLOW ACLs, so the deletion alone would be a false lead.
+fn is_of_restored_acl(change: &Change, acls: &Acls) -> bool {
+    let Change::Acl(_, acl) = change else {
+        return false;
+    };
+    acl.after.is_none()
+        && acl
+            .before
+            .as_ref()
+            .is_some_and(|deleted| acls.contains(deleted))
 }
 
 fn is_of_elr_feature(change: &Change) -> bool {

@@ -51,9 +51,10 @@ pub(super) fn certificates(subject: &Subject<'_>) -> Vec<Finding> {
             examples(&brokers, brokers.len()),
         );
         let text = format!("The certificate of {noun} {names} {state}.");
-        let advice = "Open connections keep working, so restart no client. Replace the key stores. \
-                      If replication uses an expired one, a restarted broker cannot copy from the \
-                      others: let Kafka reload them instead. kraftd sees only one listener.";
+        let advice = "Renew the keystore of each listener; kraftd has tried only one. Open \
+                      connections keep working, so restart no client. If the inter-broker listener \
+                      has an expired certificate, update its keystore as a dynamic config: a \
+                      restarted broker could not replicate.";
         Some(Finding {
             brokers,
             ..Finding::new(Check::BrokerCertificate, severity, text, advice)

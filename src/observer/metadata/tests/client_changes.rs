@@ -91,7 +91,13 @@ impl Log {
 }
 
 fn select(log: &ChangeLog, scope: Scope<'_>) -> RecentChanges {
-    RecentChanges::select(&log.events, log.missing_until, scope, minute(60))
+    RecentChanges::select(
+        &log.events,
+        log.missing_until,
+        Image::empty().acls(),
+        scope,
+        minute(60),
+    )
 }
 
 fn acl(id: u128, permission_type: i8) -> AccessControlEntryRecord {
@@ -229,6 +235,31 @@ fn harmless_changes_and_bookkeeping_are_left_out() {
     let deletion = [delete_orders(), delete_config("orders", "retention.ms")];
     log.append(60, deletion);
     assert_eq!(log.shown(Scope::Cluster), ["topic orders deleted"]);
+}
+
+#[test]
+fn deleted_acl_is_left_out_once_it_exists_again() {
+    let changes = Log::with([delete_acl()]).of_command();
+    let Change::Acl(_, deletion) = &changes.events[0].change else {
+        panic!("{changes:?}");
+    };
+    let restored = deletion
+        .before
+        .as_ref()
+        .unwrap()
+        .record(Uuid::from_u128(99));
+    let mut image = Image::empty();
+    image.replay(&restored.into(), Offset::ZERO).unwrap();
+
+    let selected = RecentChanges::select(
+        &changes.events,
+        None,
+        image.acls(),
+        Scope::Cluster,
+        minute(60),
+    );
+    assert!(selected.shown.is_empty());
+    assert_eq!(select(&changes, Scope::Cluster).shown.len(), 1);
 }
 
 #[test]
