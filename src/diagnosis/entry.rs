@@ -28,12 +28,22 @@ pub(super) fn group<'a>(problems: impl Iterator<Item = &'a Finding>) -> Vec<Entr
     entries
 }
 
-/// 0 for the most specific findings.
-fn vagueness(finding: &Finding) -> u8 {
+/// How much a finding says about the cause, the most first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Precision {
+    Specific,
+    Symptom,
+    /// The problem comes and goes, and is absent at the moment.
+    Absent,
+}
+
+fn precision(finding: &Finding) -> Precision {
     if finding.absent_since.is_some() {
-        2
+        Precision::Absent
+    } else if finding.check.has(Trait::Symptom) {
+        Precision::Symptom
     } else {
-        u8::from(finding.check.has(Trait::Symptom))
+        Precision::Specific
     }
 }
 
@@ -51,7 +61,7 @@ impl<'a> Entry<'a> {
             (
                 is_past,
                 is_of_voter,
-                vagueness(finding),
+                precision(finding),
                 finding.effects.is_empty(),
             )
         });
@@ -73,7 +83,7 @@ impl<'a> Entry<'a> {
         let lead = self.lead();
         let mut others = self.findings.clone();
         others.retain(|finding| !std::ptr::eq(*finding, lead));
-        others.sort_by_key(|finding| vagueness(finding));
+        others.sort_by_key(|finding| precision(finding));
         others
     }
 
@@ -81,7 +91,7 @@ impl<'a> Entry<'a> {
     /// it counts only if nothing more specific is known.
     pub fn advisers(&self) -> Vec<&'a Finding> {
         let mut specific = self.findings.clone();
-        specific.retain(|finding| vagueness(finding) == 0);
+        specific.retain(|finding| precision(finding) == Precision::Specific);
 
         if specific.is_empty() {
             vec![self.lead()]

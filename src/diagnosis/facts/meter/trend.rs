@@ -17,6 +17,8 @@ const RISING: usize = 3;
 const CLIMB_LEVELS_MAX: usize = 32;
 /// Growth is confirmed if each of so many parts of the time has it. A burst spans at most two.
 const CLIMB_PARTS: usize = 3;
+/// In steady growth, the rates of those parts differ by at most this factor.
+const STEADY_FACTOR: i64 = 4;
 const HOUR_MS: u64 = 3_600_000;
 /// The load of many clusters repeats each day.
 const HOURS_KEPT: u64 = 25;
@@ -129,8 +131,15 @@ impl Trend {
 
         let border = |part: usize| self.climb[first + (last - first) * part / CLIMB_PARTS];
         let rates = (0..CLIMB_PARTS).map(|part| border(part).rate_to(border(part + 1)));
+        let slowest = rates.clone().min()?;
+        let fastest = rates.max()?;
+
+        // The time of a burst must not count for the slower growth after it.
+        if fastest > slowest.saturating_mul(STEADY_FACTOR) {
+            return Some(0);
+        }
         // The present rate leaves out growth that retention has taken back before.
-        Some(rates.min()?.min(self.rate()))
+        Some(slowest.min(self.rate()))
     }
 
     fn add_to_slices(&mut self, level: Level, peak: i64, rate: i64) {

@@ -35,6 +35,19 @@ fn command_watches_until_it_has_confirmed_the_growth() {
     assert!(watch.wait() < Wait::Long);
 }
 
+/// A bulk load fills a topic up to its `retention.bytes`, and the first deletion takes some time.
+#[test]
+fn bulk_load_does_not_shorten_the_confirmation_of_later_growth() {
+    let model = Model {
+        disks: |at| {
+            let bulk = if at.second < 3 { 0 } else { 68 * GB };
+            only_first(at, GB + bulk + (at.second % 36) * GB / 4, &[])
+        },
+        ..CALM
+    };
+    assert_eq!(Watch::new("---").run(60, &model), NONE);
+}
+
 #[test]
 fn burst_and_growth_that_retention_deletes_are_no_problem() {
     let burst = Model {

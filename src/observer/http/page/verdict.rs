@@ -37,7 +37,7 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
                 }
             }
             span #age.dim data-keep { "as of " (clock(now, now)) }
-            @if let (Some(entry), true) = (entries.first(), is_overview) {
+            @if is_overview && let Some(entry) = entries.first() {
                 div.details {
                     (entry_details(page, entry))
                     @if cause != verdict.overview() { p.dim { (verdict.overview()) } }
