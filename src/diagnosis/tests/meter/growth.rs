@@ -41,7 +41,7 @@ fn bulk_load_does_not_shorten_the_confirmation_of_later_growth() {
     let model = Model {
         disks: |at| {
             let bulk = if at.second < 3 { 0 } else { 68 * GB };
-            only_first(at, GB + bulk + (at.second % 36) * GB / 4, &[])
+            only_first(at, GB + bulk + (at.second % 33) * GB / 4, &[])
         },
         ..CALM
     };
