@@ -127,7 +127,7 @@ impl Guarded {
             names("setting-overridden", "log.retention.hours=1")
                 && names("setting-overridden", "--entity-default")
                 && names("setting-misplaced", "num.partitions=3")
-                && !mentions(status, "log.roll")
+                && !mentions(&status["findings"], "log.roll")
         });
         for found in findings(&status, "setting-overridden") {
             self.sh(found["commands"][0].as_str().unwrap_or("true"), &[]);
