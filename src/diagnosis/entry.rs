@@ -100,7 +100,8 @@ impl<'a> Entry<'a> {
         }
     }
 
-    /// The warnings in the advice that the entry leaves out. They guard data, so they stay.
+    /// The warnings in the advice that the entry leaves out. They guard data or the quorum, so they
+    /// stay.
     pub fn warnings(&self) -> Vec<&'static str> {
         let mut warnings = Vec::from_iter(self.findings.iter().filter_map(|found| found.warning));
         let advisers = self.advisers();

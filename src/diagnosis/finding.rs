@@ -57,7 +57,8 @@ pub struct Finding {
     pub effects: Vec<Effect>,
     /// What to do.
     pub advice: String,
-    /// The sentence of `advice` that guards data, whichever finding says to start the node.
+    /// The sentence of `advice` that guards data or the quorum. It is shown even if a more specific
+    /// finding about the same node replaces the advice.
     pub warning: Option<&'static str>,
     pub remedies: Vec<Remedy>,
     /// What it concerns. The topics are only the first ones, unless all were requested.

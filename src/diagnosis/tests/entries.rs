@@ -1,9 +1,11 @@
 //! One entry for each node, with advice that fits what was observed.
 
 use kraftd_common::reason::PortSymptom;
+use kraftd_core::raft::VoterView;
 
 use super::*;
 use crate::facts::broker::SlowResponse;
+use crate::facts::members::{Controller, Quorum};
 use crate::facts::report;
 
 fn checks(findings: &[&Finding]) -> Vec<&'static str> {
@@ -112,4 +114,46 @@ fn combined_node_is_offered_for_unregistering_only_after_minutes() {
     cluster.register(2, '-', 29);
     cluster.wait(1_000);
     assert!(!is_offered(&cluster));
+}
+
+#[test]
+fn warning_of_a_lagging_voter_stays_beside_a_more_specific_finding() {
+    let progress = Member {
+        lag: Some(50),
+        caught_up_age_ms: Some(6_000),
+        ..member(3, 0)
+    };
+    let voters = [VoterView {
+        key: progress.key,
+        endpoint: None,
+        silent_ms: None,
+    }];
+    let quorum = Quorum {
+        answers: &[],
+        cluster_id: None,
+        views: Vec::new(),
+        voters: &voters,
+        members: vec![Controller {
+            id: NodeId(3),
+            voter: Some(&voters[0]),
+            address: None,
+            error: None,
+            answer: None,
+            view: None,
+            progress: Some(progress),
+            silent_ms: None,
+        }],
+        observers: Vec::new(),
+        is_outside: false,
+    };
+    let mut findings = crate::checks::quorum::contradictions(&quorum, None);
+    findings.push(Finding {
+        brokers: vec![3],
+        ..Finding::new(Check::BrokerDown, Severity::Degraded, "", "")
+    });
+
+    let entries = entry::group(findings.iter());
+    assert_eq!(checks(entries[0].findings()), ["lag", "broker-down"]);
+    assert_eq!(checks(&entries[0].advisers()), ["broker-down"]);
+    assert_eq!(entries[0].warnings(), ["Stop no other voter now."]);
 }

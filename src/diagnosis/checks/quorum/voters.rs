@@ -21,6 +21,9 @@ pub(super) const DELAY_MS_MAX: u64 = 5_000;
 /// UnregisterController needs metadata.version 4.4-IV2.
 const UNREGISTER_SINCE: i16 = 33;
 
+/// The quorum has no voter to spare while one lags.
+const KEEP_OTHER_VOTERS: &str = "Stop no other voter now.";
+
 const AFTER_FATAL_FAULT: &str = "If its log ends with Java's \"fatal fault\", a start can drop \
     committed metadata: first read docs/recovery.md#java-voters.";
 
@@ -381,10 +384,15 @@ fn lag(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
         }
         _ => return None,
     };
-    let advice = "Stop no other voter now. If the lag does not shrink, check the log of this \
-                  node, its disk, and its connection to the leader.";
+    let advice = format!(
+        "{KEEP_OTHER_VOTERS} If the lag does not shrink, check the log of this node, its disk, and \
+         its connection to the leader."
+    );
     let what = format!("Voter {} {state}.", member.id);
-    Some(finding(Check::Lag, what, advice))
+    Some(Finding {
+        warning: Some(KEEP_OTHER_VOTERS),
+        ..finding(Check::Lag, what, &advice)
+    })
 }
 
 fn stale_voters(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
