@@ -96,17 +96,26 @@ fn rank(finding: &Finding) -> impl Ord + use<> {
 }
 
 fn summarize(subject: &Subject<'_>, verdict: &mut Verdict) {
-    if let Some(entry) = verdict.entries().first() {
-        let severity = entry.severity();
+    let worst = verdict.problems().next();
+    if let Some((worst, entry)) = worst.zip(verdict.entries().first()) {
+        let severity = worst.severity;
         let cause = entry.advisers()[0];
         let title = match cause.check {
             Check::NoLeader => "No leader",
             _ => severity.title(),
         };
-        let summary = match cause.effects.first() {
+        let mut summary = match cause.effects.first() {
             Some(effect) => format!("{} {}", cause.text, effect.text),
             None => cause.text.clone(),
         };
+
+        // A present problem leads, but the summary must also explain a verdict that is worse.
+        let has_present_reason = verdict
+            .problems()
+            .any(|found| found.absent_since.is_none() && found.severity == severity);
+        if cause.absent_since.is_none() && !has_present_reason {
+            summary += &format!(" {}", worst.text);
+        }
 
         verdict.severity = severity;
         verdict.title = title;

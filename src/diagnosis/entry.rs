@@ -5,12 +5,19 @@ use super::finding::{Effect, Finding, Severity};
 
 /// The problems of one node, or one problem that concerns no single node.
 pub struct Entry<'a> {
-    /// In the order of the verdict: the worst first, and causes before their results. Never empty.
+    /// Present problems first, and otherwise in the order of the verdict. Never empty.
     findings: Vec<&'a Finding>,
 }
 
 /// Each entry has the position of its first problem.
 pub(super) fn group<'a>(problems: impl Iterator<Item = &'a Finding>) -> Vec<Entry<'a>> {
+    // A recurring problem that is absent now must not hide a present one, even if it is worse. It
+    // still precedes a lack of evidence, because the sort is stable.
+    let mut problems = Vec::from_iter(problems);
+    problems.sort_by_key(|problem| {
+        problem.absent_since.is_some() || problem.severity == Severity::Unknown
+    });
+
     let mut entries = Vec::<Entry<'_>>::new();
     for problem in problems {
         let node = problem.node();
@@ -48,8 +55,10 @@ fn precision(finding: &Finding) -> Precision {
 }
 
 impl<'a> Entry<'a> {
+    /// That of its worst finding, present or not.
     pub fn severity(&self) -> Severity {
-        self.findings[0].severity
+        let severities = self.findings.iter().map(|finding| finding.severity);
+        severities.min().expect("an entry has a finding")
     }
 
     /// The finding that says best what clients notice. They talk to brokers, and not to voters.

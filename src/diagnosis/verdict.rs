@@ -42,7 +42,7 @@ impl Verdict {
         self.title
     }
 
-    /// The first problem and its worst effect; for a healthy cluster, the overview.
+    /// The first present problem and its worst effect; for a healthy cluster, the overview.
     pub fn summary(&self) -> &str {
         &self.summary
     }
@@ -140,7 +140,7 @@ impl Verdict {
         self.findings.iter().filter(|found| found.check.is_loss())
     }
 
-    /// The problems, with those of one node together.
+    /// The problems, with those of one node together. Present ones come first.
     pub fn entries(&self) -> Vec<Entry<'_>> {
         entry::group(self.problems())
     }

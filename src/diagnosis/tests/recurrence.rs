@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::facts::broker::SlowResponse;
+use crate::facts::cluster::PastProblem;
 
 struct Node {
     cluster: Cluster,
@@ -98,5 +99,33 @@ fn second_crash_is_kept_but_not_a_second_clean_restart() {
 
         node.restart(3, is_clean);
         assert_eq!(node.watch(10).severity, severity);
+    }
+}
+
+#[test]
+fn present_problem_leads_the_summary_before_a_worse_absent_one() {
+    // The absent problem is at another node, or at the same one.
+    for id in [2, 3] {
+        let mut cluster = Cluster::new("---");
+        cluster.facts.recurring = vec![PastProblem {
+            check: Check::DiskFilling.name(),
+            is_critical: true,
+            text: "The disk is full.".to_owned(),
+            last_seen: cluster.now,
+            brokers: vec![id],
+            controller: None,
+            topics: Vec::new(),
+        }];
+        let absent = cluster.finding("disk-filling").text;
+        assert_eq!(cluster.summary(), absent);
+
+        cluster.change_broker(3, 1, 0);
+        let present = cluster.finding("broker-down");
+        assert_eq!(present.severity, Severity::Degraded);
+
+        let verdict = cluster.verdict(Scope::Cluster);
+        assert_eq!(verdict.summary, format!("{} {absent}", present.text));
+        assert_eq!(verdict.entries()[0].lead().check, Check::BrokerDown);
+        assert_eq!(verdict.severity, Severity::Critical);
     }
 }
