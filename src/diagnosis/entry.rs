@@ -54,6 +54,30 @@ fn precision(finding: &Finding) -> Precision {
     }
 }
 
+/// Decides which finding leads an entry. The fields count in this order, and the lowest rank wins.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct LeadRank {
+    /// The first line must describe the present.
+    is_absent: bool,
+    /// Clients talk to the broker of a combined node, and not to its voter.
+    is_of_voter: bool,
+    /// A cause says more than its symptom.
+    precision: Precision,
+    /// The affected partitions follow the first line, so it should name their cause.
+    lacks_effects: bool,
+}
+
+impl LeadRank {
+    fn of(finding: &Finding) -> Self {
+        Self {
+            is_absent: finding.absent_since.is_some(),
+            is_of_voter: finding.brokers.is_empty(),
+            precision: precision(finding),
+            lacks_effects: finding.effects.is_empty(),
+        }
+    }
+}
+
 impl<'a> Entry<'a> {
     /// That of its worst finding, present or not.
     pub fn severity(&self) -> Severity {
@@ -61,19 +85,10 @@ impl<'a> Entry<'a> {
         severities.min().expect("an entry has a finding")
     }
 
-    /// The finding that says best what clients notice. They talk to brokers, and not to voters.
+    /// The finding for the first line: the one that says best what clients notice now.
     pub fn lead(&self) -> &'a Finding {
         let findings = self.findings.iter().copied();
-        let lead = findings.min_by_key(|finding| {
-            let is_past = finding.absent_since.is_some();
-            let is_of_voter = finding.brokers.is_empty();
-            (
-                is_past,
-                is_of_voter,
-                precision(finding),
-                finding.effects.is_empty(),
-            )
-        });
+        let lead = findings.min_by_key(|finding| LeadRank::of(finding));
         lead.expect("an entry has a finding")
     }
 

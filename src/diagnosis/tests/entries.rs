@@ -157,3 +157,33 @@ fn warning_of_a_lagging_voter_stays_beside_a_more_specific_finding() {
     assert_eq!(checks(&entries[0].advisers()), ["broker-down"]);
     assert_eq!(entries[0].warnings(), ["Stop no other voter now."]);
 }
+
+#[test]
+fn lead_is_present_then_of_a_broker_then_specific_then_with_effects() {
+    let of_broker = |check| Finding {
+        brokers: vec![3],
+        ..Finding::new(check, Severity::Degraded, "", "")
+    };
+    let mut cluster = Cluster::new("---");
+    cluster.topic("t", &[&[1, 3]]);
+    cluster.change_broker(3, 1, 0);
+    cluster.isr("t", &[1]);
+
+    let worst_lead_first = [
+        Finding {
+            absent_since: Some(Timestamp(0)),
+            ..cluster.finding("broker-down")
+        },
+        Finding {
+            controller: Some(3),
+            ..Finding::new(Check::SlowDisk, Severity::Degraded, "", "")
+        },
+        of_broker(Check::BrokerSilent),
+        of_broker(Check::DiskFilling),
+        cluster.finding("broker-down"),
+    ];
+    for (last, expected) in worst_lead_first.iter().enumerate() {
+        let entries = entry::group(worst_lead_first[..=last].iter());
+        assert!(std::ptr::eq(entries[0].lead(), expected), "{last}");
+    }
+}

@@ -122,15 +122,22 @@ impl Trend {
     }
 
     /// The rate that the volume has kept up during the last `span_ms`, without any deletion.
-    /// `None` if the samples since the last deletion cover less time.
+    ///
+    /// `None` means "too early to tell": the samples since the last deletion are too few or cover
+    /// less time, so the caller keeps watching. `Some(0)` is a result: the growth was not steady.
     pub(super) fn steady_rate(&self, span_ms: u64) -> Option<i64> {
-        let last = self.climb.len().checked_sub(1)?;
-        let covers_span =
-            |first: &usize| self.climb[last].at.since(self.climb[*first].at) >= span_ms;
-        let first = (0..=last.checked_sub(CLIMB_PARTS)?).rfind(covers_span)?;
+        // The window is the shortest run of the newest samples that covers the span, and that has
+        // at least one interval between samples for each part.
+        let window_end = self.climb.len().checked_sub(1)?;
+        let latest_start = window_end.checked_sub(CLIMB_PARTS)?;
+        let end_time = self.climb[window_end].at;
+        let covers_span = |start: &usize| end_time.since(self.climb[*start].at) >= span_ms;
+        let window_start = (0..=latest_start).rfind(covers_span)?;
 
-        let border = |part: usize| self.climb[first + (last - first) * part / CLIMB_PARTS];
-        let rates = (0..CLIMB_PARTS).map(|part| border(part).rate_to(border(part + 1)));
+        // The parts have about the same number of intervals. Each ends where the next one starts.
+        let intervals = window_end - window_start;
+        let start_of = |part: usize| self.climb[window_start + intervals * part / CLIMB_PARTS];
+        let rates = (0..CLIMB_PARTS).map(|part| start_of(part).rate_to(start_of(part + 1)));
         let slowest = rates.clone().min()?;
         let fastest = rates.max()?;
 
@@ -235,6 +242,25 @@ mod tests {
         assert!(all[1..].iter().all(|rates| rates.present == 700));
         let first = all.iter().find(|rates| rates.lasting > 0).unwrap();
         assert_eq!((first.second, first.lasting), (1_440, 700));
+    }
+
+    #[test]
+    fn steady_rate_is_unknown_at_first_and_zero_for_a_burst() {
+        // One sample each second, and a span of 3 s.
+        let steady_rate = |levels: &[i64]| {
+            let mut trend = Trend::default();
+            for (second, used) in (0..).zip(levels) {
+                trend.add(*used, TOTAL, Instant(second * 1_000));
+            }
+            trend.steady_rate(3_000)
+        };
+
+        assert_eq!(steady_rate(&[]), None);
+        assert_eq!(steady_rate(&[0, 100, 200]), None);
+        assert_eq!(steady_rate(&[0, 100, 300, 400]), Some(100));
+        assert_eq!(steady_rate(&[0, 100, 900, 1_000]), Some(0));
+        // A deletion starts the watch again.
+        assert_eq!(steady_rate(&[0, 100, 200, 300, 50, 150]), None);
     }
 
     #[test]
