@@ -186,8 +186,8 @@ tests:
           - exp_labels: {job: kafka, broker: "1", severity: critical}
             exp_annotations:
               runbook: docs/guide/alerts.md#kraftdisksoonfull
-              summary: A disk of broker 1 of kafka is full in 10m 0s
-              description: 'The broker then stops. `kraftd status` says what takes the space.  Cause: broker 1 topic clicks;'
+              summary: A disk of broker 1 of kafka will be full in 10m 0s
+              description: 'The broker will then stop. `kraftd status` shows what uses the space.  Cause: broker 1 topic clicks;'
 
   - name: each outage has its alert, and a broker that was slow for a moment has none
     interval: 30s

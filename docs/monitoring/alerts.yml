@@ -9,7 +9,7 @@ groups:
         annotations:
           runbook: docs/guide/alerts.md#kraftnoleader
           summary: 'The quorum of {{ $labels.job }} has no leader'
-          description: Metadata cannot change. `kraftd quorum` names the missing voters.
+          description: Metadata cannot change. `kraftd quorum` lists the missing voters.
 
       - alert: KraftAllNodesDown
         # The targets may be down, or gone from the service discovery.
@@ -27,8 +27,8 @@ groups:
         labels: {severity: critical}
         annotations:
           runbook: docs/guide/alerts.md#kraftcommitsstalled
-          summary: 'The quorum of {{ $labels.job }} commits nothing'
-          description: Metadata cannot change. Check the logins between the voters, and their disks.
+          summary: 'The quorum of {{ $labels.job }} cannot commit'
+          description: Metadata cannot change. Check the voters' disks, and authentication between them.
 
       - alert: KraftVoterOutOfSync
         expr: min by (job, voter) (kraftd_voter_in_sync) == 0
@@ -36,7 +36,7 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook: docs/guide/alerts.md#kraftvoteroutofsync
-          summary: 'Voter {{ $labels.voter }} of {{ $labels.job }} is silent or lags'
+          summary: 'Voter {{ $labels.voter }} of {{ $labels.job }} is unresponsive or lagging'
           description: Do not restart another voter. `kraftd quorum` shows the cause.
 
       - alert: KraftFrequentElections
@@ -46,7 +46,7 @@ groups:
         annotations:
           runbook: docs/guide/alerts.md#kraftfrequentelections
           summary: 'The epoch of {{ $labels.job }} changed {{ $value }} times in 15 minutes'
-          description: Check the network and the disks of the voters. The logs give each reason.
+          description: Check the network and the disks of the voters. Their logs give the reason for each election.
 
       - alert: KraftSlowCommits
         expr: kafka_server_raftmetrics_commit_latency_avg > 500
@@ -81,7 +81,7 @@ groups:
         annotations:
           runbook: docs/guide/alerts.md#kraftmetadataerrors
           summary: '{{ $labels.instance }} found invalid metadata records'
-          description: Its log names them.
+          description: Its server log lists them.
 
       - alert: KraftViewIncomplete
         expr: kraftd_view_incomplete == 1
@@ -90,7 +90,7 @@ groups:
         annotations:
           runbook: docs/guide/alerts.md#kraftviewincomplete
           summary: 'Observer {{ $labels.instance }} does not see all metadata'
-          description: Its page says why. Until then, other alerts may stay silent.
+          description: Its status page says why. Until this is fixed, other alerts may stay silent.
 
       - alert: KraftBrokersFenced
         expr: max by (job) (kafka_controller_kafkacontroller_fencedbrokercount) > 0
@@ -112,7 +112,7 @@ groups:
           runbook: docs/guide/alerts.md#kraftbrokersick
           summary: 'A broker of {{ $labels.job }} is {{ $labels.verdict }}'
           description: >-
-            Writes with acks=all may time out. `kraftd status` has the cure.
+            Writes with acks=all may time out. `kraftd status` shows the fix.
             {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, check="broker-sick"})` $labels.job | query }}
             Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
 
@@ -122,9 +122,9 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook: docs/guide/alerts.md#kraftbrokersuspect
-          summary: 'A broker of {{ $labels.job }} runs, but may not work'
+          summary: 'A broker of {{ $labels.job }} is running, but may not be working'
           description: >-
-            Check its disks and its network. `kraftd status` has the evidence.
+            Check its disks and its network. `kraftd status` shows the evidence.
             {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, check="broker-sick"})` $labels.job | query }}
             Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
 
@@ -169,9 +169,9 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook: docs/guide/alerts.md#kraftuncleanelection
-          summary: 'A partition of {{ $labels.job }} elected a leader that was not in sync'
+          summary: 'A partition of {{ $labels.job }} had an unclean leader election'
           description: >-
-            Acknowledged messages may be lost. `kraftd status` shows whether they were rescued.
+            Acknowledged messages may be lost. `kraftd status` shows whether kraftd elected a more complete replica.
             {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, check=~"recent-unclean-election|recent-rescue"})` $labels.job | query }}
             Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
 
@@ -180,9 +180,9 @@ groups:
         labels: {severity: info}
         annotations:
           runbook: docs/guide/alerts.md#kraftpartitionrescued
-          summary: 'kraftd kept messages of {{ $labels.job }} that an election of Kafka would have erased'
+          summary: 'kraftd elected a more complete replica in {{ $labels.job }} than Kafka would have'
           description: >-
-            A broker had a shorter or outdated log. `kraftd status` shows both log ends.
+            This kept messages that the other replica lacked. `kraftd status` shows both log end offsets.
             {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, check="recent-rescue"})` $labels.job | query }}
             Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
 
@@ -192,9 +192,9 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook: docs/guide/alerts.md#kraftdiskfilling
-          summary: 'A disk of broker {{ $labels.broker }} of {{ $labels.job }} is filling'
+          summary: 'A disk of broker {{ $labels.broker }} of {{ $labels.job }} is filling up'
           description: >-
-            Enlarge the volume, or move replicas. `kraftd status` says what takes the space.
+            Enlarge the volume, or reassign replicas. `kraftd status` shows what uses the space.
             {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, check=~"disk-filling|disk-high"})` $labels.job | query }}
             Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
 
@@ -204,9 +204,9 @@ groups:
         labels: {severity: critical}
         annotations:
           runbook: docs/guide/alerts.md#kraftdisksoonfull
-          summary: 'A disk of broker {{ $labels.broker }} of {{ $labels.job }} is full in {{ $value | humanizeDuration }}'
+          summary: 'A disk of broker {{ $labels.broker }} of {{ $labels.job }} will be full in {{ $value | humanizeDuration }}'
           description: >-
-            The broker then stops. `kraftd status` says what takes the space.
+            The broker will then stop. `kraftd status` shows what uses the space.
             {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, check="disk-filling"})` $labels.job | query }}
             Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
 
@@ -216,7 +216,7 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook: docs/guide/alerts.md#kraftbrokerslow
-          summary: 'Writes wait for broker {{ $labels.broker }} of {{ $labels.job }}'
+          summary: 'Broker {{ $labels.broker }} of {{ $labels.job }} is slowing down writes'
           description: Check its disk, CPU and network. Stop the broker if `kraftd can-stop` allows it.
 
       - alert: KraftProducerFlood
@@ -237,8 +237,8 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook: docs/guide/alerts.md#kraftreplicastuck
-          summary: 'Broker {{ $labels.broker }} of {{ $labels.job }} copies nothing from its leaders'
-          description: Waiting does not help. Read the errors of ReplicaFetcher in its log.
+          summary: 'Broker {{ $labels.broker }} of {{ $labels.job }} is not replicating from the partition leaders'
+          description: Waiting does not help. Look for ReplicaFetcher errors in the broker's log.
 
       - alert: KraftReassignmentStuck
         expr: max by (job) (kraftd_findings{check="reassignment-stuck"}) > 0
@@ -246,7 +246,7 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook: docs/guide/alerts.md#kraftreassignmentstuck
-          summary: 'A reassignment of {{ $labels.job }} does not advance'
+          summary: 'A reassignment of {{ $labels.job }} is making no progress'
           description: >-
             Check the leader and the new replica.
             {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, check="reassignment-stuck"})` $labels.job | query }}
@@ -270,7 +270,7 @@ groups:
         annotations:
           runbook: docs/guide/alerts.md#kraftpossibleloss
           summary: 'An election in {{ $labels.topic }} of {{ $labels.job }} may have lost messages'
-          description: A longer log had no proof, or a broker did not answer. Run `kraftd status --all`.
+          description: kraftd could not verify a replica with a longer log, or a broker did not respond. Run `kraftd status --all`.
 
       - alert: KraftPartitionEmptied
         expr: max by (job, topic) (kraftd_culprits{check="partition-emptied"}) > 0
@@ -286,8 +286,8 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook: docs/guide/alerts.md#kraftnodesdisagree
-          summary: 'The files of the nodes of {{ $labels.job }} conflict: {{ $labels.check }}'
-          description: Run `kraftd status`, which names the nodes and the lines to change.
+          summary: 'The static configs of the nodes of {{ $labels.job }} conflict: {{ $labels.check }}'
+          description: Run `kraftd status`, which lists the nodes and the properties to change.
 
       - alert: KraftOutage
         # The listed checks have alerts of their own.
@@ -297,7 +297,7 @@ groups:
         annotations:
           runbook: docs/guide/alerts.md#kraftoutage
           summary: '{{ $labels.job }} has the critical problem {{ $labels.check }}'
-          description: The status page and `kraftd status` have the cause and the remedy.
+          description: The status page and `kraftd status` show the cause and the fix.
 
       - alert: KraftProblem
         # The listed checks have alerts of their own.
@@ -307,7 +307,7 @@ groups:
         annotations:
           runbook: docs/guide/alerts.md#kraftproblem
           summary: '{{ $labels.job }} has the problem {{ $labels.check }}'
-          description: The status page and `kraftd status` have the cause and the remedy.
+          description: The status page and `kraftd status` show the cause and the fix.
 
       - alert: KraftBrokersUnmeasured
         expr: min by (job) (kraftd_unmeasured_brokers) > 0
@@ -315,8 +315,8 @@ groups:
         labels: {severity: info}
         annotations:
           runbook: docs/guide/alerts.md#kraftbrokersunmeasured
-          summary: 'No kraftd node of {{ $labels.job }} can measure all brokers'
-          description: Full disks and slow brokers go unnoticed. The status page gives the reason.
+          summary: 'No kraftd node of {{ $labels.job }} can monitor all brokers'
+          description: Full disks and slow brokers are not detected. The status page gives the reason.
 
       - alert: KraftProtectionOff
         expr: max by (job) (kraftd_findings{check="protection-off"}) > 0
@@ -324,8 +324,8 @@ groups:
         labels: {severity: info}
         annotations:
           runbook: docs/guide/alerts.md#kraftprotectionoff
-          summary: 'A voter of {{ $labels.job }} lacks a protection'
-          description: Run `kraftd protections`, which has the reason and the remedy.
+          summary: 'A kraftd protection is not in effect on a voter of {{ $labels.job }}'
+          description: Run `kraftd protections`, which shows the reason and the fix.
 
       - alert: KraftCertificateExpires
         # Less than 14 days and less than a fifth of its lifetime are left.
@@ -334,7 +334,7 @@ groups:
         annotations:
           runbook: docs/guide/alerts.md#kraftcertificateexpires
           summary: 'A certificate of {{ $labels.instance }} expires soon or has expired'
-          description: Replace the key store of listener {{ $labels.listener }}. kraftd reloads it.
+          description: Replace the keystore of listener {{ $labels.listener }}. kraftd reloads it.
 
       - alert: KraftFailedLogins
         expr: rate(kraftd_failed_logins_total[5m]) > 0.1
@@ -342,8 +342,8 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook: docs/guide/alerts.md#kraftfailedlogins
-          summary: 'Logins or TLS handshakes keep failing on {{ $labels.instance }}'
-          description: Its log names the peers and the reasons.
+          summary: 'Authentications or TLS handshakes keep failing on {{ $labels.instance }}'
+          description: Its server log shows the peers and the reasons.
 
       - alert: KraftConnectionsRejected
         expr: rate(kraftd_connections_rejected_total[5m]) > 0
@@ -352,4 +352,4 @@ groups:
         annotations:
           runbook: docs/guide/alerts.md#kraftconnectionsrejected
           summary: '{{ $labels.instance }} keeps rejecting connections'
-          description: Its log names the limit. Stop the client that leaks connections, or raise it.
+          description: Its server log names the limit. Raise it, or stop the client that leaks connections.
