@@ -32,7 +32,7 @@ help:
 ##@ Every day
 
 .PHONY: run
-run: cargo ## build, format ./data if it is new, start one controller on it, with its page
+run: cargo ## build, format ./data if it is new, start one controller on it, with its status page
 	cargo build
 	@compat/run.sh
 
@@ -55,7 +55,7 @@ unit: cargo ## only the unit tests: the fastest result after an edit (T=raft:: o
 	cargo test $(addprefix --package kraftd-,$(CRATE)) --lib -- $(T)
 
 .PHONY: quick
-quick: cargo ## unit tests, protocol-tests, a part of the model twins and 30 seeds of the simulation: no Java, no network (T=filter)
+quick: cargo ## unit tests, protocol-tests, some comparisons on model brokers and 30 seeds of the simulation: no Java, no network (T=filter)
 	cargo test --lib --test protocol --example release-diff $(if $(WITHOUT_MODELS),,--test twins --test sim) -- --test-threads=4 $(T)
 
 .PHONY: test
@@ -65,7 +65,7 @@ test: cargo java python $(LINTING) $(TASKS) ## lint, quick, compat, sim-short an
 	@$(MAKE) --no-print-directory -j2 running $(if $(T),,models)
 
 .PHONY: promises
-promises: cargo java python space preload namespaces packages $(LINTING) $(TASKS) ## a scene with real Kafka for each other promise of the README, memory limits and fresh seeds: the second half of CI (T=filter KAFKA=3.9.2)
+promises: cargo java python space preload namespaces packages $(LINTING) $(TASKS) ## a scenario with real Kafka for each remaining promise of the README, memory limits and fresh seeds: the second half of CI (T=filter KAFKA=3.9.2)
 	@$(MAKE) --no-print-directory -j2 promise-programs promise-jars
 	@$(MAKE) --no-print-directory -j3 promise-scenes $(if $(T),,promise-scripts fresh-seeds)
 
@@ -146,7 +146,7 @@ growth: cargo ## the instructions of each request and job, in a cluster of ten t
 	RUSTC_WORKSPACE_WRAPPER= cargo run --release --example growth -- "$(T)"
 
 .PHONY: model-twins
-model-twins: cargo ## all scenes of up to STEPS=5 failures of model brokers, under kraftd's rules and Java's
+model-twins: cargo ## all sequences of up to STEPS=5 failures of model brokers, under kraftd's rules and the Java controller's
 	TWIN_STEPS=$(or $(STEPS),5) $(OPTIMISING) test --test twins -- --nocapture
 
 .PHONY: agreement
@@ -154,7 +154,7 @@ agreement: cargo java ## whether Kafka's image classes and real brokers end up w
 	SEEDS=$(or $(SEEDS),20) cargo test --no-fail-fast --test compat --test compat-suites -- --test-threads=1 --nocapture agreement::$(T)
 
 .PHONY: upgrade
-upgrade: target/previous/$(PREVIOUS_RELEASE) ## a rolling upgrade from the previous release, and the way back (KAFKA=3.9.2)
+upgrade: target/previous/$(PREVIOUS_RELEASE) ## a rolling upgrade from the previous release, and the rollback (KAFKA=3.9.2)
 	PREVIOUS=$(CURDIR)/$< $(MAKE) --no-print-directory agreement T=rolling
 
 .PHONY: twins
@@ -162,7 +162,7 @@ twins: cargo java $(if $(T),,quorum-twins) ## quorum-twins, then failures and ev
 	cargo test --test compat-suites -- --test-threads=1 --nocapture twins::$(T)
 
 .PHONY: quorum-twins
-quorum-twins: cargo java ## mistakes on a voter and in the files, beside Java's recorded outcomes, and their remedies (SCENES="parts of names" KAFKA=3.9.2 JOBS=6)
+quorum-twins: cargo java ## operator mistakes on a voter and in static configs, compared with the Java controller's recorded outcomes, and their fixes (SCENES="parts of names" KAFKA=3.9.2 JOBS=6)
 	@unshare --map-root-user --net ip link add switch type bridge 2>/dev/null \
 	  || { echo "This target needs Linux with user namespaces, 'unshare' and iproute2." >&2; exit 1; }
 	compat/classes.sh $(KAFKA)
@@ -181,7 +181,7 @@ sim: cargo ## the simulation on all cores: TIME=60 seconds or SEEDS=n, FROM=seed
 	  $(if $(SEEDS),--seeds "$(SEEDS)",--seconds "$(or $(TIME),60)")
 
 .PHONY: power
-power: cargo ## storage with a power cut at every call of 30 random lives, and of each recovery; then without each sync
+power: cargo ## storage with a power cut at every call of 30 random workloads, and of each recovery; then with each fsync left out
 	cargo test --test protocol-long
 	POWER=0..30 cargo test --test protocol-long -- --nocapture any_cut
 
@@ -190,13 +190,13 @@ planted: cargo $(TASKS) ## the tests must find each bug in protocol-tests/sim/pl
 	@PLANTING="$(call at_level,1)" $(TASKS) planted $(BUGS)
 
 .PHONY: observer
-observer: cargo java ## kraftd observe beside a Java quorum, 10 minutes (COMPAT=full adds 3.9); the slow way to switch, 30 minutes
+observer: cargo java ## kraftd observe beside a Java quorum, 10 minutes (COMPAT=full adds 3.9); the gradual migration, 30 minutes
 	compat/jars.sh $(REFERENCE) 3.9.2
 	KRAFTD_OBSERVER_SECONDS=600 cargo test --test compat -- --test-threads=1 --nocapture observer::
 	ADOPTION_SECONDS=1800 $(MAKE) adoption
 
 .PHONY: adoption
-adoption: cargo java ## one kraftd voter beside Java: it follows, leads, and goes back (KAFKA=3.9.2)
+adoption: cargo java ## one kraftd voter in a Java quorum: it follows, leads, and is rolled back (KAFKA=3.9.2)
 	COMPAT=full cargo test --test compat -- --nocapture quorum::adoption
 
 .PHONY: chaos
@@ -209,7 +209,7 @@ chaos: cargo java preload ## voters and Java brokers on sick machines, in random
 KRAFTD_DRILLS := $(addprefix failures::,undo access settings disks unseen) looks_like_a_crash
 
 .PHONY: drills
-drills: cargo java preload ## advice followed with Java brokers; true and false signs of crashes (T=filter KILLS=200 KAFKA=3.9.2 COMPAT_CONTROLLER=java)
+drills: cargo java preload ## follow kraftd's advice with Java brokers; crash detection and its false alarms (T=filter KILLS=200 KAFKA=3.9.2 COMPAT_CONTROLLER=java)
 	COMPAT=full KILLS=$(or $(KILLS),200) cargo test --test compat-suites -- --test-threads=1 --nocapture \
 	  $(or $(T),failures::drills $(if $(COMPAT_CONTROLLER),,$(KRAFTD_DRILLS)))
 
@@ -219,7 +219,7 @@ outages: cargo java preload ## sick Java brokers: failover, advice and false ala
 	COMPAT_LOGS=$(CURDIR)/target/outages cargo test --test compat-suites -- --test-threads=2 --nocapture outages::
 
 .PHONY: watched
-watched: cargo java preload namespaces ## full disks, slow brokers, floods and mistakes: named, remedied, and no false alarms (COMPAT=full KAFKA=3.9.2 SCENES="parts of names")
+watched: cargo java preload namespaces ## full disks, slow brokers, floods and mistakes: reported, fixed, and no false alarms (COMPAT=full KAFKA=3.9.2 SCENES="parts of names")
 	cargo test --test compat-suites --no-run
 	unshare --map-root-user --mount cargo test --test compat-suites -- --test-threads=2 --nocapture watched::
 
@@ -238,7 +238,7 @@ bench-sick: cargo java preload ## the time to the next write with a hung disk, s
 	SICK_ROUNDS=$(ROUNDS) SCENES="$(T)" cargo test --test compat-benchmarks -- --nocapture sick::scenes
 
 .PHONY: diff-java
-diff-java: cargo java ## random requests to Java's controller and kraftd, responses and records compared (SEED=n COUNT=5000 KAFKA=3.9.2)
+diff-java: cargo java ## random requests to the Java controller and kraftd, responses and records compared (SEED=n COUNT=5000 KAFKA=3.9.2)
 	compat/jars.sh $(REFERENCE) $(KAFKA)
 	DIFF_SEED=$(or $(SEED),$(FRESH_SEED)) DIFF_COUNT=$(or $(COUNT),5000) \
 	  cargo test --no-fail-fast --test compat --test compat-promises -- --nocapture \
@@ -275,7 +275,7 @@ strimzi: cargo java ## Strimzi's start, plugins and secrets with a real kube-api
 	STRIMZI=full cargo test --test compat -- --test-threads=1 --nocapture platforms::
 
 .PHONY: kerberos
-kerberos: cargo java ## logins with Kerberos (GSSAPI) beside the JVM and a real KDC; needs Debian's krb5-kdc
+kerberos: cargo java ## Kerberos (GSSAPI) authentication with the JVM and a real KDC; needs Debian's krb5-kdc
 	compat/kerberos/run.sh
 
 .PHONY: monitoring
@@ -309,7 +309,7 @@ package: cargo python ## static binary, Debian package and container image in ta
 	  CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 python3 packaging/build.py
 
 .PHONY: bench
-bench: cargo java ## benchmarks beside Java's controller; fails on a missed target (WHAT="idle start create scale large failover quorum-create fencing leaders watch heartbeats creates tls logins handshakes http pages answers", "crash", "outages" or "elections", SCALE=partitions)
+bench: cargo java ## benchmarks against the Java controller; fails on a missed target (WHAT="idle start create scale large failover quorum-create fencing leaders watch heartbeats creates tls logins handshakes http pages answers", "crash", "outages" or "elections", SCALE=partitions)
 ifeq ($(WHAT),crash)
 	$(if $(KRAFTD),COMPAT_KRAFTD="$(KRAFTD)") KILLS=$(KILLS) SCENES="$(SCENES)" cargo test --test compat-benchmarks -- --nocapture crashes::bench
 else ifeq ($(WHAT),outages)
@@ -353,7 +353,7 @@ fixtures: java ## record fixtures/ again from real Kafka processes (WHAT=storage
 	compat/record.sh $(WHAT)
 
 .PHONY: release-diff
-release-diff: cargo java ## the schemas, keys and levels in which a Kafka release differs from the one that kraftd implements (KAFKA=4.3.1)
+release-diff: cargo java ## the schemas, configs and feature levels in which a Kafka release differs from the one that kraftd implements (KAFKA=4.3.1)
 	compat/jars.sh $(REFERENCE) $(KAFKA)
 	cargo run --example release-diff -- $(REFERENCE) $(KAFKA)
 

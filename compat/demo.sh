@@ -62,8 +62,8 @@ until_true() {
   local what=$1 pid=$2 end=$((SECONDS + limit_seconds))
   shift 2
   until "$@"; do
-    kill -0 "$pid" 2> /dev/null || fail "$what: its process ended."
-    [ "$SECONDS" -lt "$end" ] || fail "$what: not within $limit_seconds s."
+    kill -0 "$pid" 2> /dev/null || fail "Failed while waiting for \"$what\": the process exited."
+    [ "$SECONDS" -lt "$end" ] || fail "Timed out after $limit_seconds s waiting for \"$what\"."
     sleep 0.1
   done
 }
@@ -162,7 +162,7 @@ until_healthy 11
 show 0 status
 
 old=$(leader)
-step "Failover: controller $old leads, and gets kill -9"
+step "Failover: the active controller, $old, gets kill -9"
 kill -9 "${pids[old]}"
 wait "${pids[old]}" 2> /dev/null || true
 until_true "Another controller leads" "${pids[old % 3 + 1]}" has_other_leader "$old"
@@ -179,23 +179,23 @@ until_true "The producer writes" "${pids[8]}" has_reported 3
 kill -9 -- "-${pids[12]}"
 wait "${pids[12]}" 2> /dev/null || true
 wait "${pids[8]}" || fail "The producer has failed."
-echo "Its longest wait in each second; Java's controller would need up to 9 s to notice the crash:"
+echo "The producer's maximum latency in each second; the Java controller would need up to 9 s to notice the crash:"
 sed -n 's/.*, \([0-9.]*\) ms max latency\.$/  \1 ms/p' "$dir/load.log"
 
 step "What is wrong, and since when?"
 until_true "Broker 12 is fenced" "${pids[1]}" mentions Critical status
 show 2 status
 
-step "A power cut: broker 11, the last leader, loses the end of payments. kraftd rescues it"
+step "A power cut: broker 11, the last leader, loses the end of topic payments. kraftd elects broker 12"
 kill -9 -- "-${pids[11]}"
 wait "${pids[11]}" 2> /dev/null || true
 truncate -s '<20000' "$dir"/11/payments-*/*.log
 for id in 11 12; do start_broker "$id"; done
 until_healthy 12
-echo "Java's controller would elect broker 11, and broker 12 would delete these messages, too:"
+echo "The Java controller would elect broker 11, and broker 12 would truncate these messages too:"
 grep -ho 'Electing broker 12 .* payments.*' "$dir"/controller-*.log
 
-step "A client cuts the retention and deletes a topic: who, and how to undo it?"
+step "A client reduces the retention and deletes a topic: who did it, and how to undo it?"
 tool kafka-configs ConfigCommand --alter --topic orders --add-config retention.ms=60000
 tool kafka-topics TopicCommand --delete --topic payments
 show 0 history --since 1h

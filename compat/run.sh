@@ -35,7 +35,7 @@ listeners=PLAINTEXT://localhost:${BROKER_PORT:-9092}
 controller.listener.names=CONTROLLER
 controller.quorum.bootstrap.servers=localhost:$port
 log.dirs=$data/broker
-# One broker can hold one copy of everything.
+# With one broker, the internal topics can have only one replica.
 offsets.topic.replication.factor=1
 transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
@@ -44,8 +44,8 @@ share.coordinator.state.topic.min.isr=1
 END
   mv "$config.part" "$config"
 elif [ -n "${PORT:-}${HTTP_PORT:-}${BROKER_PORT:-}" ]; then
-  echo "The variables for ports apply to new directories only; $data has its ports in server.properties" \
-    "and broker.properties: change them there, or name another directory by DATA." >&2
+  echo "PORT, HTTP_PORT and BROKER_PORT apply only to a new directory. The ports of $data are in" \
+    "server.properties and broker.properties: change them there, or set DATA to another directory." >&2
   exit 1
 fi
 

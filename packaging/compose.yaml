@@ -45,8 +45,8 @@ services:
       - --bootstrap-controller=kraftd-1:9093,kraftd-2:9093,kraftd-3:9093
       - --dir=/var/lib/kafka/data/observer
       - --http=http://:9404
-      # The page shows all metadata without a login. Keep 127.0.0.1 in `ports`, so that only this
-      # machine and these services reach it.
+      # The page shows all metadata without authentication. Keep 127.0.0.1 in `ports`, so that
+      # only this machine and these services reach it.
       - --override=kraftd.http.anonymous=all
     ports: ["127.0.0.1:9404:9404"]
     volumes: ["observer:/var/lib/kafka/data"]

@@ -22,7 +22,7 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: kraftd}
 ---
-# The controller listener has no login, so only pods of this namespace may reach it.
+# The controller listener has no authentication, so only pods of this namespace may reach it.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -34,7 +34,7 @@ spec:
     - from: [{podSelector: {}}]
     - ports: [{port: 9404}]
 ---
-# The observer. Its page needs no login, so it listens only inside the pod:
+# The observer. Its status page has no authentication, so it listens only inside the pod:
 #   kubectl port-forward kraftd-observer-0 9404
 apiVersion: apps/v1
 kind: StatefulSet
@@ -114,7 +114,7 @@ spec:
       automountServiceAccountToken: false
       # A service named kafka would add variables that start with KAFKA_.
       enableServiceLinks: false
-      # The default. With less, the names of the voters would need the cluster's domain.
+      # The default. With a lower ndots, the voters' host names would need the cluster's domain.
       dnsConfig: {options: [{name: ndots, value: "5"}]}
       terminationGracePeriodSeconds: 45
       securityContext:
@@ -157,7 +157,7 @@ spec:
             - {name: http, containerPort: 9404}
           readinessProbe:
             httpGet: {path: /readyz, port: 9404}
-            # The pause between two pods of a rolling update or of node drains: longer than cluster
+            # The delay between two pods of a rolling update or of node drains: longer than cluster
             # DNS and a JVM together cache the old address of a pod, 30 s each. Drains ignore
             # minReadySeconds, and so do updates of Parallel pods in older Kubernetes releases.
             initialDelaySeconds: 65

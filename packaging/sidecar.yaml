@@ -1,8 +1,8 @@
-# An observer beside a broker or a controller, without a login: it reads the node's volume.
+# An observer beside a broker or a controller. It needs no credentials: it reads the node's volume.
 #   kubectl patch statefulset NAME --patch-file sidecar.yaml
 #   kubectl port-forward NAME-0 19404
-# Adjust the name and the path of the volume "data", and run as the node's user: Java lets no other
-# user read its snapshots.
+# Adjust the name and the path of the volume "data", and run as the node's user: Kafka's snapshots
+# are readable only by their owner.
 spec:
   template:
     spec:

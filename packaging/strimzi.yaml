@@ -2,7 +2,7 @@
 # An example that was never applied to a Strimzi operator. See install.md.
 #
 # The pool keeps Strimzi's image, and mounts kraftd's as a volume (Strimzi 0.47 or newer, on a
-# Kubernetes with image volumes). For an existing pool, add only `template`. Remove it to go back.
+# Kubernetes with image volumes). For an existing pool, add only `template`. Remove it to roll back.
 apiVersion: kafka.strimzi.io/v1
 kind: KafkaNodePool
 metadata:
@@ -27,7 +27,7 @@ spec:
       env:
         - {name: JAVA_HOME, value: /mnt/kraftd/usr/lib/kraftd}
 ---
-# The rest is for the observer, and also works with Java's controllers.
+# The rest is for the observer, and also works with Java controllers.
 #
 # Strimzi's own policy admits only the cluster's pods and the operator to the controller port. If
 # the operator generates no policies, omit this one: alone, it would block all other traffic.
@@ -45,7 +45,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: kraftd-observer}
       ports: [{port: 9090}]
 ---
-# Only for a cluster with authorization. ClusterAction is as strong as a broker's permission.
+# Only for a cluster with authorization. ClusterAction grants the permissions of a broker.
 apiVersion: kafka.strimzi.io/v1
 kind: KafkaUser
 metadata:
@@ -73,7 +73,7 @@ spec:
 #   kubectl -n kafka create secret generic kraftd-observer --from-file observer.pem \
 #     --from-literal cluster-id="$(get kafka/my-cluster .status.clusterId)"
 #
-# The page needs no login, so it listens only inside the pod:
+# The status page has no authentication, so it listens only inside the pod:
 #   kubectl -n kafka port-forward kraftd-observer-0 9404
 apiVersion: apps/v1
 kind: StatefulSet
