@@ -138,13 +138,6 @@ impl PropertyOrigins {
 /// Adds the findings of a later stage, such as that of the keystores. Those about a property that
 /// is refused already would only be a consequence.
 pub fn add_further(findings: &mut Vec<Finding>, mut further: Vec<Finding>) {
-    // After a provider has failed, the later stage has seen `${...}` in place of keys, passwords
-    // and paths, and blames other properties for it.
-    let is_failed_provider = |old: &Finding| old.refuses() && old.kind == FindingKind::Provider;
-    if findings.iter().any(is_failed_provider) {
-        return;
-    }
-
     further.retain(|new| {
         !findings
             .iter()

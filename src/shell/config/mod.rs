@@ -97,13 +97,17 @@ impl Reviewed {
         }
     }
 
-    /// Gives each finding its origin.
+    /// Drops the findings that only follow from a failed provider, and gives the others their
+    /// origins.
     ///
     /// # Errors
     ///
     /// All findings, warnings included, when at least one of them refuses.
     pub fn finish(self) -> Result<Loaded, Vec<Finding>> {
         let mut findings = self.findings;
+        if let Some(config) = &self.config {
+            providers::drop_consequences(&mut findings, config);
+        }
         self.origins.locate(&mut findings);
 
         let is_refused = findings.iter().any(Finding::refuses);
