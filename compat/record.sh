@@ -6,6 +6,7 @@
 #   compat/record.sh quotas      only the traces of the controller mutation quota
 #   compat/record.sh directories only the directories of formatted/ and lived/
 #   compat/record.sh full        only the directories of full/
+#   compat/record.sh example     only the directory of the README's examples (2 minutes)
 #   compat/record.sh batches     only the batches of each codec
 #   compat/record.sh traffic     only the traffic of brokers and voters with controllers (25 minutes)
 #   compat/record.sh quorum      only the traffic of voter changes (1 minute)
@@ -57,6 +58,11 @@ if [ "$what" = all ] || [ "$what" = full ]; then
     java -Xmx128m -cp "$classes:$jars/$version/*" kraftd.compat.FullRecorder \
       "$PWD/$jars/$version" "$PWD/compat/java/conf" "fixtures/$version"
   done
+fi
+
+if [ "$what" = all ] || [ "$what" = example ]; then
+  java -Xmx128m -cp "$classes:$jars/4.4.0/*" kraftd.compat.ExampleRecorder "$PWD/$jars/4.4.0" \
+    "$PWD/$jars/3.9.2" "$PWD/compat/java/conf" fixtures/4.4.0/example
 fi
 
 if [ "$what" = all ] || [ "$what" = batches ]; then
@@ -150,6 +156,7 @@ made_by() {
     */formatted/*) echo "kafka.tools.StorageTool format, by kraftd.compat.DirectoryRecorder" ;;
     */lived/*) echo "kafka.Kafka as the controller, by kraftd.compat.DirectoryRecorder" ;;
     */full/*) echo "kafka.Kafka as the controller, by kraftd.compat.FullRecorder" ;;
+    */example/*) echo "kafka.Kafka as the controller, by kraftd.compat.ExampleRecorder" ;;
     */answers/*) echo "a controller formatted --standalone with one broker, asked by kraftd.compat.AnswerRecorder" ;;
     */authorizer/*) echo "StandardAuthorizer and CidrUtils, asked by kraftd.compat.AuthorizerRecorder" ;;
     */oauth/*) echo "the OAUTHBEARER classes of kafka-clients, called by kraftd.compat.OAuthRecorder" ;;

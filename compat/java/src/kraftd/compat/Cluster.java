@@ -98,6 +98,11 @@ final class Cluster implements AutoCloseable {
             .collect(Collectors.joining(","));
     }
 
+    /** Nodes that are formatted or started from now on have this release. */
+    void use(Path jars) {
+        servers.use(jars);
+    }
+
     void format(int id, String... flags) throws Exception {
         servers.format(file(id), flags);
     }

@@ -20,7 +20,7 @@ final class Servers implements AutoCloseable {
     final Path dir;
     final int controllerPort;
     final int brokerPort;
-    private final Path jars;
+    private Path jars;
     private final Path conf;
     private final List<Process> processes = new ArrayList<>();
 
@@ -43,6 +43,11 @@ final class Servers implements AutoCloseable {
                 // The port is in use; try the next.
             }
         }
+    }
+
+    /** Later tools and servers are those of this release. */
+    void use(Path jars) {
+        this.jars = jars;
     }
 
     Path config(String name, String... lines) throws IOException {
