@@ -185,8 +185,8 @@ fn lived(kind: Kind) -> Vec<String> {
     tree(&cluster, &checkpoint)
 }
 
-/// The normalized tree of a checkpoint in the shell. Version 4.3.1 is the newest published one and
-/// supports levels up to 4.3-IV0.
+/// The normalized tree of a checkpoint in the shell of Kafka 4.3.1, which supports levels up to
+/// 4.3-IV0.
 fn tree(cluster: &Cluster, checkpoint: &Path) -> Vec<String> {
     // Copies the file, since the shell locks its directory.
     let shown = cluster.path("shown/__cluster_metadata-0");
