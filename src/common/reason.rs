@@ -93,25 +93,28 @@ impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::NotAsked => "not queried",
-            Self::Unanswered => "no answer so far",
+            Self::Unanswered => "no response yet",
             Self::TurnedOff => {
-                "kraftd.sick.broker.action or kraftd.election.compare.ms turns the queries off"
+                "the queries are disabled by kraftd.sick.broker.action or \
+                 kraftd.election.compare.ms"
             }
-            Self::Denied(Right::DescribeCluster) => "the login lacks DESCRIBE on the cluster",
+            Self::Denied(Right::DescribeCluster) => "the principal lacks DESCRIBE on the cluster",
             Self::Denied(Right::DescribeConfigs) => {
-                "the login lacks DESCRIBE_CONFIGS on the cluster"
+                "the principal lacks DESCRIBE_CONFIGS on the cluster"
             }
-            Self::Denied(Right::DescribeTopics) => "the login lacks DESCRIBE on some topics",
+            Self::Denied(Right::DescribeTopics) => "the principal lacks DESCRIBE on some topics",
             Self::Denied(Right::DescribeTopicConfigs) => {
-                "the login lacks DESCRIBE_CONFIGS on some topics"
+                "the principal lacks DESCRIBE_CONFIGS on some topics"
             }
             Self::NoListener(name) => return write!(f, "no matching {name} listener"),
             Self::Denied(Right::DescribeGroups) => {
-                "the login lacks DESCRIBE on the groups with the prefix kraftd-probe-"
+                "the principal lacks DESCRIBE on the groups with the prefix kraftd-probe-"
             }
             Self::Failed(call) => &call.error,
-            Self::Unsupported => "Java and older releases of kraftd do not report these facts",
-            Self::Cut => "the leader's report has no space for all of them",
+            Self::Unsupported => {
+                "the Java controller and older kraftd releases do not report this information"
+            }
+            Self::Cut => "the leader's report was truncated at its size limit",
             Self::Other(clause) => clause,
         })
     }

@@ -125,12 +125,12 @@ impl fmt::Display for ReplayFault {
             Self::ProducerIdsNotRising { known, record } => {
                 write!(f, "next producer id {record} is not above {known}")
             }
-            Self::TopicIdTaken(id) => write!(f, "a topic with id {id} exists already"),
-            Self::TopicNameTaken(name) => write!(f, "a topic named {name:?} exists already"),
+            Self::TopicIdTaken(id) => write!(f, "a topic with id {id} already exists"),
+            Self::TopicNameTaken(name) => write!(f, "a topic named {name:?} already exists"),
             Self::TransactionOpen(begin) => {
                 write!(f, "begin of a transaction inside the one of offset {begin}")
             }
-            Self::UnknownAcl(id) => write!(f, "no access control entry has id {id}"),
+            Self::UnknownAcl(id) => write!(f, "no ACL has id {id}"),
             Self::UnknownBroker(id) => write!(f, "no broker has id {id}"),
             Self::UnknownController(id) => write!(f, "no controller has id {id}"),
             Self::UnknownPartition(topic, index) => {

@@ -35,20 +35,20 @@ const PROTOCOL_MAP: &str =
 pub(super) const KEYS: &[Key] = &[
     unset("process.roles", List).some_of(&["broker", "controller"])
         .about("Must be `controller`; a broker needs its own process, `node.id` and directory"),
-    unset("node.id", Int).min(0).about("Number of this node, unique among brokers and controllers"),
+    unset("node.id", Int).min(0).about("Id of this node, unique among brokers and controllers"),
     key("broker.id", Int, "-1").about("Old name of `node.id`"),
     unset("controller.listener.names", List).not_empty()
-        .about("Listeners of `listeners` that belong to controllers; peers use the first"),
+        .about("Names of the controller listeners; other nodes connect to the first"),
     key("listeners", List, "PLAINTEXT://:9092").not_empty().per_broker()
         .about("`NAME://host:port` entries; an empty host listens on every address"),
     unset("advertised.listeners", List).not_empty()
         .about("Addresses for peers, where they differ from `listeners`"),
     key("listener.security.protocol.map", String, PROTOCOL_MAP).per_broker()
         .about("`NAME:PROTOCOL` entries"),
-    unset("inter.broker.listener.name", String).about("Checked, then ignored: only brokers use it"),
+    unset("inter.broker.listener.name", String).about("Validated, but only brokers use it"),
     key("security.inter.broker.protocol", String, "PLAINTEXT")
         .one_of(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"])
-        .about("Checked, then ignored: only brokers use it"),
+        .about("Validated, but only brokers use it"),
     unset("early.start.listeners", List)
         .about("Listeners that open before the ACLs are loaded; default: all controller listeners"),
     key("controller.quorum.voters", List, "")
@@ -58,46 +58,46 @@ pub(super) const KEYS: &[Key] = &[
     key("controller.quorum.auto.join.enable", Boolean, "false")
         .about("Whether a formatted controller adds itself to the voters"),
     key("controller.quorum.append.linger.ms", Int, "25").min(0)
-        .about("If the file sets it, the leader waits so long for more records; else not at all"),
+        .about("Time the leader waits to batch records; no wait unless set explicitly"),
     key("controller.quorum.election.timeout.ms", Int, "1000").min(0)
-        .below(1, Unsupported, "repeats elections without end")
+        .below(1, Unsupported, "makes elections repeat endlessly")
         // A vote is written to disk and travels to another machine and back.
-        .below(50, Risky, "may repeat elections without end")
-        .about("Time after which an election without a result is repeated, up to twice as long"),
+        .below(50, Risky, "may make elections repeat endlessly")
+        .about("Time before an undecided election is retried, randomized up to double"),
     key("controller.quorum.election.backoff.max.ms", Int, "1000").min(0)
-        .about("Longest random wait after a lost election"),
+        .about("Maximum backoff after a lost election"),
     key("controller.quorum.fetch.timeout.ms", Int, "2000").min(0)
-        .below(1, Unsupported, "replaces every leader at once")
-        .below(50, Risky, "may replace leaders that work")
-        .about("Time without a response of the leader after which a follower starts an election"),
+        .below(1, Unsupported, "makes followers replace every leader immediately")
+        .below(50, Risky, "may make followers replace healthy leaders")
+        .about("Time without a fetch response before a follower starts an election"),
     key("controller.quorum.fetch.max.bytes", Int, "1048576").min(1)
-        .about("Size of one fetch of the metadata log"),
+        .about("Maximum size of a metadata log fetch"),
     key("controller.quorum.fetch.snapshot.max.bytes", Int, "1048576").min(1)
-        .about("Size of one fetch of a snapshot"),
+        .about("Maximum size of a snapshot fetch"),
     key("controller.quorum.request.timeout.ms", Int, "2000").min(0)
         .below(1, Unsupported, "makes every request time out")
         .below(50, Risky, "may make requests time out")
         .about("Timeout of requests to other controllers"),
     key("controller.quorum.retry.backoff.ms", Int, "20").min(0)
-        .below(1, Risky, "repeats failed requests without a pause")
-        .about("Wait before a failed request to a controller is repeated"),
+        .below(1, Risky, "retries failed requests without backoff")
+        .about("Backoff before retrying a request to a controller"),
     unset("log.dirs", List).not_empty()
         .about("Data directories; a controller writes to the first, or to `metadata.log.dir`"),
     key("log.dir", List, "/tmp/kafka-logs").not_empty().about("Used where `log.dirs` is not set"),
     unset("metadata.log.dir", String)
         .about("Directory of the metadata log; default: the first of `log.dirs`"),
     key("metadata.log.segment.bytes", Int, "1073741824").min(8_388_608)
-        .about("Size at which a new file of the metadata log begins"),
+        .about("Size at which a metadata log segment is rolled"),
     key("metadata.log.segment.ms", Long, "604800000")
         .below(1, Invalid, "starts a new log segment on every write")
         // All files of the log are open: by default 1,000 with files of ten minutes.
-        .below(600_000, Risky, "may exceed the limit of open files")
-        .about("Age at which a new file of the metadata log begins"),
+        .below(600_000, Risky, "may exceed the open file limit")
+        .about("Age at which a metadata log segment is rolled"),
     key("metadata.log.max.record.bytes.between.snapshots", Long, "20971520").min(1)
-        .below(4_096, Risky, "writes snapshots nonstop")
+        .below(4_096, Risky, "writes snapshots continuously")
         .about("Bytes of new records after which a snapshot is written"),
     key("metadata.log.max.snapshot.interval.ms", Long, "3600000").min(0)
-        .below(1_000, RiskyUnlessZero, "writes snapshots nonstop")
+        .below(1_000, RiskyUnlessZero, "writes snapshots continuously")
         .about("Time after which a snapshot is written; 0: only by size"),
     key("metadata.max.retention.bytes", Long, "104857600")
         .about("Size of log and snapshots above which old ones are deleted; -1: no limit"),
@@ -111,24 +111,24 @@ pub(super) const KEYS: &[Key] = &[
     key("internal.metadata.delete.delay.millis", Long, "60000").internal()
         .about("Time until a deleted snapshot is removed from the disk"),
     key("broker.session.timeout.ms", Int, "9000")
-        .below(1, Unsupported, "fences every broker at once")
+        .below(1, Unsupported, "fences every broker immediately")
         .about("Time without a heartbeat after which a broker is fenced"),
     key("broker.heartbeat.interval.ms", Int, "2000")
         .about("Interval at which brokers send heartbeats"),
     key("num.partitions", Int, "1").min(1)
-        .about("Partitions of a new topic when the request has no number"),
+        .about("Default partition count of a new topic"),
     key("default.replication.factor", Int, "1")
         .below(1, Unsupported, "is not a valid replication factor")
-        .about("Replicas of a new topic when the request has no number"),
+        .about("Default replication factor of a new topic"),
     key("delete.topic.enable", Boolean, "true").about("Whether topics can be deleted"),
     key("auto.leader.rebalance.enable", Boolean, "true")
-        .about("Whether leadership returns to preferred replicas by itself"),
+        .about("Whether preferred leaders are elected automatically"),
     key("leader.imbalance.check.interval.seconds", Long, "300").min(1)
         .about("Interval of preferred leader elections"),
     key("unclean.leader.election.interval.ms", Long, "300000").min(1).internal()
         .about("Interval of unclean elections where topics allow them"),
     key("controller.quota.window.num", Int, "11").min(1)
-        .about("Samples kept for the quota of topic changes"),
+        .about("Number of samples for the controller mutation quota"),
     key("controller.quota.window.size.seconds", Int, "1").min(1).about("Length of a quota sample"),
     key("unstable.feature.versions.enable", Boolean, "false").internal()
         .about("Allows feature levels that are not released, for tests"),
@@ -143,114 +143,117 @@ pub(super) const KEYS: &[Key] = &[
     unset("delegation.token.secret.key", Password)
         .about("Enables delegation tokens; the same on all brokers and controllers"),
     key("delegation.token.max.lifetime.ms", Long, "604800000").min(1)
-        .about("Longest life of a token"),
+        .about("Maximum lifetime of a token"),
     key("delegation.token.expiry.time.ms", Long, "86400000").min(1)
         .about("Time after which a token must be renewed"),
     key("delegation.token.expiry.check.interval.ms", Long, "3600000").min(1)
         .about("Interval at which expired tokens are deleted"),
     key("config.providers", List, "").cluster_wide()
-        .about("Names of providers for `${name:path:key}` in values: variables, files, secrets"),
+        .about("Config providers that resolve `${name:path:key}` in values"),
     key("max.connections", Int, "2147483647").min(0).cluster_wide()
         .below(1, Unsupported, BLOCKS_ALL)
-        .about("Open connections of this node, or of one listener"),
+        .about("Connection limit of this node or listener"),
     key("max.connection.creation.rate", Int, "2147483647").min(0).cluster_wide()
         .below(1, Unsupported, BLOCKS_ALL)
-        .about("New connections a second of this node, or of one listener"),
+        .about("Maximum new connections per second of this node or listener"),
     key("max.connections.per.ip", Int, "2147483647").min(0).cluster_wide()
-        .about("Open connections of one address"),
+        .about("Connection limit per IP address"),
     key("max.connections.per.ip.overrides", String, "").cluster_wide()
-        .about("`host:count` entries for single addresses"),
+        .about("`host:count` overrides of that limit"),
     key("connections.max.idle.ms", Long, "600000")
-        .about("Time without a request after which a connection is closed"),
+        .about("Time after which an idle connection is closed"),
     key("connection.failed.authentication.delay.ms", Int, "100").min(0)
-        .about("Wait before a failed login is answered"),
+        .about("Delay before responding to a failed authentication"),
     key("queued.max.requests", Int, "500").min(1)
-        .about("Requests that wait for the controller; further ones are not read until then"),
+        .about("Maximum queued requests before kraftd stops reading more"),
     key("queued.max.request.bytes", Long, "-1")
-        .about("Memory for requests and responses that wait; -1: 128 MiB"),
+        .about("Memory for queued requests and responses; -1: 128 MiB"),
     key("socket.request.max.bytes", Int, "104857600").min(1)
-        .below(128, Unsupported, "is too small for requests of brokers")
+        .below(128, Unsupported, "is too small for broker requests")
         // A registration has some 200 bytes, and AlterPartition about 50 for each partition.
-        .below(65_536, Risky, "may be too small for requests of brokers")
-        .about("Largest request"),
+        .below(65_536, Risky, "may be too small for broker requests")
+        .about("Maximum request size"),
     key("socket.listen.backlog.size", Int, "50").min(1)
-        .about("Connections that wait to be accepted"),
+        .about("TCP listen backlog"),
     key("socket.send.buffer.bytes", Int, "102400")
-        .about("Send buffer of a connection; -1: the system's default"),
+        .about("Socket send buffer; -1: the OS default"),
     key("socket.receive.buffer.bytes", Int, "102400")
-        .about("Receive buffer of a connection; -1: the system's default"),
+        .about("Socket receive buffer; -1: the OS default"),
     unset("kraftd.http.listener", String)
         .about("`HOST:PORT` or `https://HOST:PORT` for health checks, metrics and the status page"),
     unset("kraftd.http.anonymous", String).one_of(&["health", "metrics", "all"])
-        .about("What HTTP serves without a login; default: `all` on loopback, else `health`"),
+        .about("What HTTP serves without authentication; default: `all` on loopback, else \
+            `health`"),
     key("kraftd.http.hosts", List, "")
-        .about("More host names under which clients reach HTTP; `*` allows all"),
+        .about("Additional host names that HTTP clients may use; `*` allows all"),
     key("kraftd.http.certificate.login", Boolean, "false")
         .about("HTTPS accepts a client certificate in place of a password"),
     unset("kraftd.http.cluster.name", String)
-        .about("The name of the cluster on the status page; default: the cluster id"),
+        .about("Cluster name on the status page; default: the cluster id"),
     unset("kraftd.ignore", String)
-        .about("The findings that the page and the metrics accept, as for `--ignore`"),
+        .about("Findings that the status page and metrics ignore, like `--ignore`"),
     key("kraftd.accept.lost.vote", Boolean, "false")
-        .about("As `--accept-lost-vote`: a recovery gives up controllers that do not answer"),
+        .about("Like `--accept-lost-vote`: recovery does not wait for unresponsive controllers"),
     key(LEADERSHIP, String, "normal").one_of(&["normal", "avoid", "prefer"]).cluster_wide()
-        .about("`avoid`: this voter leads only while no other one can; `prefer`: it takes over"),
+        .about("`avoid`: this voter leads only if no other can; `prefer`: it takes over \
+            leadership"),
     key(SHUTDOWN_GUARD, Int, "0").range(0, 240_000).cluster_wide()
-        .about("Longest time for which an unsafe shutdown of a broker is held back; 0: never"),
+        .about("Maximum delay of an unsafe broker shutdown; 0: off"),
     key(PROTECTIONS, Boolean, "true").cluster_wide()
-        .about("`false`: Java's partition elections; the key of a single protection wins"),
+        .about("`false`: protections off, unless enabled by their own configs"),
     unset(CRASH_DETECTION, Boolean).cluster_wide()
-        .about("Fence a crashed broker at once. Default: unless a topic allows unclean elections"),
+        .about("Fence a crashed broker immediately; default: on, except with unclean elections"),
     key(TRUSTED_DISKS, List, "").rule(Rule::BrokerIdsOrAll).cluster_wide()
         .about("Brokers whose replicas may lead from a new log directory; `*`: all, as in Kafka"),
     unset(COMPARE_MS, Int).range(0, 86_400_000).cluster_wide()
-        .about("A doubtful election waits so long for each replica, even if down; 0: no queries"),
+        .about("Time an election after an unclean shutdown waits for each replica, even if down; \
+            0: no comparison"),
     unset(BROKER_CLIENT_CONFIG, String).not_empty()
-        .about("A client's properties file, with which the controller logs in at brokers"),
+        .about("Client config with the controller's credentials for the brokers"),
     unset(BROKER_CLIENT_LISTENER, String).not_empty()
-        .about("The brokers' listener for those queries; by default their first PLAINTEXT one"),
+        .about("Broker listener that the controller queries; default: the first PLAINTEXT one"),
     key(SICK_ACTION, String, "report").one_of(&["report", "failover", "off"]).cluster_wide()
-        .about("`failover`: move the leaders away from a broker that is hung or unreachable"),
+        .about("`failover`: move leadership away from a hung or unreachable broker"),
     key(SICK_BROKERS, List, "").rule(Rule::BrokerIds).cluster_wide()
-        .about("The brokers that `failover` keeps from leading; the controller sets this key"),
+        .about("Brokers that `failover` excludes from leadership; set by the controller"),
     key(DISK_WARN, Int, "90").range(1, 100).cluster_wide()
-        .about("The level of a broker's disk from which `status` warns, and which `plan` keeps"),
+        .about("Disk usage at which `status` warns, and below which `plan` keeps brokers"),
     key(PRODUCERS_WARN, Int, "100").min(1).cluster_wide()
-        .about("So many new producers each second are a flood, if that lasts"),
+        .about("Sustained rate of new producers per second that counts as a flood"),
     key(DEMOTED, List, "").rule(Rule::BrokerIds).cluster_wide()
         .about("Brokers that lead only where no other replica can"),
     key(PROTECTED_TOPICS, List, "").rule(Rule::Patterns).cluster_wide()
-        .about("Regular expressions for the whole names of topics that cannot be deleted"),
+        .about("Topics that cannot be deleted, as regular expressions for the whole name"),
     unset(PARTITIONS_MAX, Int).min(1).cluster_wide()
-        .about("Most partitions of the cluster"),
+        .about("Maximum partitions in the cluster"),
     unset(BROKER_PARTITIONS_MAX, Int).min(1).cluster_wide()
-        .about("Most replicas of one broker"),
+        .about("Maximum replicas per broker"),
     key("leader.imbalance.election.algorithm", String, "immediate")
         .one_of(&["immediate", "wait-for-sync"])
-        .about("`wait-for-sync`: leadership returns to a broker once it has caught up, not before"),
+        .about("`wait-for-sync`: leadership returns to a broker only after it has caught up"),
     key("leader.imbalance.election.wait.for.sync.threshold.percent", Int, "0").range(0, 100)
-        .about("Share of its replicas that may still be out of sync then"),
+        .about("Percentage of its replicas that may still be out of sync"),
     key("leader.imbalance.election.wait.for.sync.max.wait.ms", Long, "1800000").min(0)
-        .about("Longest wait for that; 0: no limit"),
+        .about("Maximum wait for it to catch up; 0: no limit"),
     unset("leader.imbalance.election.max.per.run", Int).min(1)
-        .about("Most leaders that one periodic election moves"),
+        .about("Maximum leader changes per periodic election"),
     key("kraftd.audit.records", Boolean, "false")
-        .about("Write principal, address and request of each administrative change into the log"),
+        .about("Record each admin change's principal, address and request in the metadata log"),
     unset("kraftd.create.topic.policy.max.partitions", Int).min(1)
-        .about("Most partitions of a new topic"),
+        .about("Maximum partitions of a new topic"),
     unset("kraftd.create.topic.policy.replication.factor.min", Int).range(1, 32_767)
-        .about("Fewest replicas of a new topic"),
+        .about("Minimum replication factor of a new topic"),
     unset("kraftd.create.topic.policy.replication.factor.max", Int).min(1)
-        .about("Most replicas of a new topic"),
+        .about("Maximum replication factor of a new topic"),
     unset("kraftd.create.topic.policy.name.pattern", String).not_empty()
         .about("Regular expression for the whole name of a new topic"),
     key("kraftd.alter.config.policy.resources", List, "TOPIC")
         .some_of(&["TOPIC", "BROKER", "CLIENT_METRICS", "GROUP"])
         .about("Resources to which `kraftd.alter.config.policy.*` applies"),
     unset("kraftd.alter.config.policy.allowed.keys", List).not_empty()
-        .about("Only these keys can be changed"),
+        .about("Only these configs can be changed"),
     unset("kraftd.alter.config.policy.denied.keys", List).not_empty()
-        .about("These keys cannot be changed"),
+        .about("These configs cannot be changed"),
 ];
 
 /// Defaults of topic configurations.
@@ -299,16 +302,19 @@ pub(super) const TOPIC_DEFAULTS: &[Key] = &[
 #[rustfmt::skip]
 pub(super) const PLUGINS: &[Key] = &[
     unset("alter.config.policy.class.name", Class)
-        .about("policy classes are Java plugins, kraftd.alter.config.policy.* replaces them"),
+        .about("policy classes are Java plugins, which kraftd cannot load; \
+            kraftd.alter.config.policy.* replaces them"),
     unset("create.topic.policy.class.name", Class)
-        .about("policy classes are Java plugins, kraftd.create.topic.policy.* replaces them"),
+        .about("policy classes are Java plugins, which kraftd cannot load; \
+            kraftd.create.topic.policy.* replaces them"),
     unset("client.quota.callback.class", Class)
-        .about("quota callbacks are Java plugins, except that kraftd knows Strimzi's"),
+        .about("quota callbacks are Java plugins; kraftd supports only Strimzi's"),
     key("principal.builder.class", Class, concat!(
         "org.apache.kafka.common.security.authenticator.",
         "DefaultKafkaPrincipalBuilder",
     )).per_broker()
-        .about("principal builders are Java plugins, except that kraftd knows Strimzi's"),
+        .about("principal builders are Java plugins; kraftd supports only Kafka's default and \
+            Strimzi's"),
 ];
 
 /// Keys without effect in kraftd.

@@ -46,7 +46,7 @@ pub struct Range {
 pub enum RangeError {
     #[error("must be min..max, min.. or ..max")]
     NoSeparator,
-    #[error("has {}, which is no number", quote(.0))]
+    #[error("has {}, which is not a number", quote(.0))]
     NotANumber(String),
     #[error("must have a number on at least one side of ..")]
     Unbounded,

@@ -11,7 +11,7 @@ pub(super) const TLS: &[Key] = &[
     key("ssl.keystore.type", String, "JKS").per_broker().about("`JKS`, `PKCS12` or `PEM`"),
     unset("ssl.keystore.location", String).per_broker()
         .about("File with the private key and its certificates"),
-    unset("ssl.keystore.password", Password).per_broker().about("Key store password"),
+    unset("ssl.keystore.password", Password).per_broker().about("Keystore password"),
     unset("ssl.key.password", Password).per_broker().about("Password of the private key"),
     unset("ssl.keystore.key", Password).per_broker()
         .about("Private key as PEM text, in place of a file"),
@@ -20,43 +20,43 @@ pub(super) const TLS: &[Key] = &[
     key("ssl.truststore.type", String, "JKS").per_broker().about("`JKS`, `PKCS12` or `PEM`"),
     unset("ssl.truststore.location", String).per_broker()
         .about("File with the certificates of trusted CAs"),
-    unset("ssl.truststore.password", Password).per_broker().about("Trust store password"),
+    unset("ssl.truststore.password", Password).per_broker().about("Truststore password"),
     unset("ssl.truststore.certificates", Password).per_broker()
         .about("Certificates of trusted CAs as PEM text"),
     key("ssl.client.auth", String, "none").one_of(&["required", "requested", "none"]).per_broker()
         .about("Whether clients need a certificate"),
     key("ssl.enabled.protocols", List, "TLSv1.2,TLSv1.3").per_broker()
-        .about("Versions of TLS that are accepted"),
+        .about("Accepted TLS versions"),
     key("ssl.cipher.suites", List, "").per_broker()
-        .about("Cipher suites that are accepted; default: all that are safe"),
+        .about("Accepted cipher suites; default: all secure ones"),
     key("ssl.endpoint.identification.algorithm", String, "https").per_broker()
-        .about("`https` compares names in certificates of controllers; empty: no check"),
+        .about("`https` verifies the host names of controllers; empty: no check"),
     key("ssl.principal.mapping.rules", String, "DEFAULT")
         .about("Maps certificate subjects to principals"),
     key("ssl.allow.dn.changes", Boolean, "false")
-        .about("Whether a changed certificate may have another name"),
+        .about("Whether a reloaded certificate may change its DN"),
     key("ssl.allow.san.changes", Boolean, "false")
-        .about("Whether a changed certificate may have other alternative names"),
+        .about("Whether a reloaded certificate may change its SANs"),
     unset("ssl.engine.factory.class", Class).per_broker().about("Only Kafka's own class"),
     key("kraftd.ssl.strict.certificates", Boolean, "false")
-        .about("Rejects certificates that Java accepts and current TLS libraries do not"),
+        .about("Rejects certificates that the JVM accepts but current TLS libraries do not"),
     key("kraftd.ssl.subject.names", String, "jdk25").one_of(&["jdk25", "jdk17"])
-        .about("The JDK whose text of a certificate's subject is the principal"),
+        .about("JDK whose format of certificate subjects is used for principals"),
 ];
 
 #[rustfmt::skip]
 pub(super) const SASL: &[Key] = &[
     key("sasl.enabled.mechanisms", List, "GSSAPI").per_broker()
-        .about("Mechanisms that clients can log in with"),
+        .about("Mechanisms that clients can authenticate with"),
     key("sasl.mechanism.controller.protocol", String, "GSSAPI")
-        .about("Mechanism with which this node logs in to other controllers"),
+        .about("Mechanism for authenticating to other controllers"),
     key("sasl.mechanism.inter.broker.protocol", String, "GSSAPI").per_broker()
-        .about("Checked, then ignored: only brokers use it"),
+        .about("Validated, but only brokers use it"),
     unset("sasl.jaas.config", Password).per_broker()
         .about("Login module with user names and passwords"),
     key("connections.max.reauth.ms", Long, "0")
-        .about("Time after which clients must log in again; 0: never"),
-    key("sasl.server.max.receive.size", Int, "524288").about("Largest login message"),
+        .about("Time after which clients must re-authenticate; 0: never"),
+    key("sasl.server.max.receive.size", Int, "524288").about("Maximum SASL message size"),
     unset("sasl.server.callback.handler.class", Class).about("Only Kafka's own classes"),
     unset("sasl.client.callback.handler.class", Class).about("Only Kafka's own classes"),
     unset("sasl.login.callback.handler.class", Class).about("Only Kafka's own classes"),

@@ -158,7 +158,7 @@ impl Key {
             (Rule::BrokerIds, _) => "a list of broker ids".to_owned(),
             (Rule::BrokerIdsOrAll, _) => "a list of broker ids, or *".to_owned(),
             (Rule::Patterns, _) => "a list of regular expressions, such as orders.*".to_owned(),
-            (Rule::NotEmpty, _) => "a text that is not empty".to_owned(),
+            (Rule::NotEmpty, _) => "a non-empty string".to_owned(),
             _ => match self.kind {
                 Kind::Boolean => "true or false".to_owned(),
                 Kind::Double => "a number".to_owned(),

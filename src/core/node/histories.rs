@@ -52,11 +52,12 @@ pub(super) fn other_quorum(member: NodeId) -> String {
 
 pub(super) fn other_run(voters: &[NodeId]) -> String {
     format!(
-        "The directory of this node is from another run of `kraftd move` or `kraftd recover` than \
-         the logs of these voters: {}. Two runs can erase each other's changes. If those voters \
-         serve your cluster, give this node its folder from their run with `kraftd apply`; if \
-         that folder is lost, see docs/guide/voters.md#replace-a-voter. If they still run on the \
-         directories that you want to replace, stop them and apply their folders first",
+        "The directory of this node comes from a different run of `kraftd move` or `kraftd \
+         recover` than the logs of these voters: {}. Two runs can erase each other's changes. If \
+         those voters serve your cluster, give this node its output directory from their run with \
+         `kraftd apply`; if that directory is lost, see docs/guide/voters.md#replace-a-voter. If \
+         they are still running on the directories that you want to replace, stop them and apply \
+         their output directories first",
         crate::types::format::list(voters)
     )
 }

@@ -23,16 +23,16 @@ pub(super) fn leadership_inputs(
     };
     let (avoids, prefers) = (mode == "avoid", mode == "prefer");
     if (avoids, prefers) != (raft.avoids_leading(), raft.prefers_leading()) {
-        tracing::info!("This node acts with kraftd.leadership={mode}");
+        tracing::info!("This node now uses kraftd.leadership={mode}");
         inputs.extend([Input::AvoidLeading(avoids), Input::PreferLeading(prefers)]);
     }
     if published.is_current && !raft.has_caught_up() {
         inputs.push(Input::CaughtUp);
         if let Some(ignored) = overridden {
             tracing::warn!(
-                "The dynamic setting kraftd.leadership={value} overrides \"{ignored}\" in the \
-                 file of this node. To use the file, delete the setting: see \"Prefer \
-                 leading\" in docs/operations.md"
+                "The dynamic config kraftd.leadership={value} overrides \"{ignored}\" in this \
+                 node's server.properties. To use the static config, delete the dynamic one: see \
+                 \"Prefer leading\" in docs/operations.md"
             );
         }
     }

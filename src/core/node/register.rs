@@ -117,9 +117,9 @@ impl Registrar {
                 let reason: &dyn std::fmt::Display = match &outcome {
                     Ok(code) => code,
                     Err(CallFault::Closed) => &"the connection was refused or closed",
-                    Err(CallFault::Silent) => &"it does not respond",
+                    Err(CallFault::Silent) => &"it is not responding",
                     Err(CallFault::Unsupported) => &"it does not support the request",
-                    Err(CallFault::Garbage) => &"the login failed, or the response is invalid",
+                    Err(CallFault::Garbage) => &"authentication failed, or the response is invalid",
                 };
                 tracing::warn!("Cannot register with the active controller: {reason}");
             }

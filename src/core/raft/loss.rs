@@ -71,7 +71,7 @@ impl From<Option<Loss>> for LossSeverity {
 impl fmt::Display for Loss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
-            Self::Vote => f.write_str("its vote is lost"),
+            Self::Vote => f.write_str("the record of its vote is lost"),
             Self::Records(_, Self::END_UNKNOWN) => f.write_str("the end of its log is lost"),
             Self::Records(_, end) => write!(f, "it lacks records below offset {end}"),
             Self::VoteAndRecords => f.write_str("its directory is new, outdated or damaged"),
@@ -117,8 +117,8 @@ impl fmt::Display for ProvenLoss {
             "Committed metadata is lost: node {0} has committed records up to offset {1}, and the \
              leader lacks those from offset {2} on. Stop node {0} before it restarts and drops \
              them; its log directory is the source for `kraftd recover`. If that node is a \
-             controller, first rule out that it has an empty or outdated history, or a wrong list \
-             of voters.",
+             controller, first rule out that it has an empty or outdated metadata log, or a wrong \
+             list of voters.",
             self.replica, self.committed, self.shared_end
         )
     }

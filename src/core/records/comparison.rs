@@ -75,8 +75,10 @@ impl Doubt {
     #[must_use]
     pub const fn clause(self) -> &'static str {
         match self {
-            Self::NoProof => "another log was longer or newer, but had no proof",
-            Self::NoAnswer => "a running broker did not answer",
+            Self::NoProof => {
+                "another replica's log was longer or newer, but could not be proven more complete"
+            }
+            Self::NoAnswer => "a running broker did not respond",
             Self::Down => "a replica was down or still starting",
         }
     }
@@ -150,8 +152,10 @@ impl Comparison {
     /// How the comparison has ended, as a clause.
     #[must_use]
     pub fn outcome(&self) -> &'static str {
-        self.doubt()
-            .map_or("all replicas answered, and none had more", Doubt::clause)
+        self.doubt().map_or(
+            "all replicas responded, and none had more data",
+            Doubt::clause,
+        )
     }
 
     /// The content of the tagged field.
@@ -181,12 +185,16 @@ impl fmt::Display for Comparison {
                 (None, Standing::Skipped) if replica.broker == self.leader => "was elected".into(),
                 (None, Standing::Skipped) => "was not compared".into(),
                 (None, _) if replica.broker == self.leader => {
-                    "was elected without an answer".into()
+                    "was elected without having responded".into()
                 }
                 (None, Standing::Down) => "was down or still starting".into(),
-                (None, _) => "did not answer".into(),
-                (Some(end), Standing::Unproven) => format!("ended at {end} without a proof"),
-                (Some(end), Standing::Unfinished) => format!("ended at {end} with questions open"),
+                (None, _) => "did not respond".into(),
+                (Some(end), Standing::Unproven) => {
+                    format!("ended at {end} but was not proven more complete")
+                }
+                (Some(end), Standing::Unfinished) => {
+                    format!("ended at {end} but was not fully compared")
+                }
                 (Some(end), Standing::Down) => format!("ended at {end} and then stopped"),
                 (Some(end), _) => format!("ended at {end}"),
             };

@@ -70,7 +70,7 @@ impl Rescue {
     pub fn ends(&self) -> String {
         let (leader, choice) = (&self.leader, &self.choice);
         format!(
-            "the log of broker {} {}, and that of Kafka's choice, broker {}, {}",
+            "the log of broker {} {}, and the log of broker {}, which Kafka would elect, {}",
             leader.broker, leader.log, choice.broker, choice.log
         )
     }

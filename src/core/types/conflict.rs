@@ -100,7 +100,7 @@ impl fmt::Display for HistoryConflict {
         let [first, second] = self.sides;
         write!(
             f,
-            "Voters {first} and {second} have different histories of the metadata"
+            "Voters {first} and {second} have conflicting metadata logs"
         )
     }
 }

@@ -201,8 +201,8 @@ impl fmt::Display for QueryFailure {
                 return write!(f, "{why}; the broker needs a valid certificate");
             }
             Self::Unidentified => {
-                "the user needs DESCRIBE_CONFIGS on the cluster, so that a broker before Kafka 4.4 \
-                 can prove its id"
+                "the principal needs DESCRIBE_CONFIGS on the cluster, so that a broker before \
+                 Kafka 4.4 can prove its id"
             }
         })
     }

@@ -46,12 +46,12 @@ impl Protection {
     pub const fn purpose(self) -> &'static str {
         match self {
             Self::BestCopy => "keeps the replica with the most messages after a power cut",
-            Self::CrashDetection => "moves the leaders of a crashed broker at once",
+            Self::CrashDetection => "moves leadership off a crashed broker immediately",
             Self::ReplacedDisks => "keeps an empty disk from erasing the other replicas",
-            Self::SickReport => "names a broker that hangs or is cut off",
-            Self::OutageReport => "names full disks and slow brokers",
-            Self::SickFailover => "moves the leaders of a sick broker",
-            Self::ShutdownGuard => "delays the stop of a broker that would cause an outage",
+            Self::SickReport => "reports a broker that is hung or unreachable",
+            Self::OutageReport => "reports full disks and slow brokers",
+            Self::SickFailover => "moves leadership off a sick broker",
+            Self::ShutdownGuard => "delays a broker shutdown that would cause an outage",
             Self::ProtectedTopics => "refuses to delete chosen topics",
         }
     }

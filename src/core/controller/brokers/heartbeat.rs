@@ -178,7 +178,9 @@ pub(in crate::controller) fn renew_session(
     let id = NodeId(request.broker_id);
     let epoch = BrokerEpoch(request.broker_epoch);
     if let Ok(broker) = check_epoch(view, id, epoch) {
-        tracing::warn!("Heartbeat of broker {id} was not processed in time; session renewed");
+        tracing::warn!(
+            "A heartbeat of broker {id} was not processed in time, so its session was renewed"
+        );
         soft.brokers.renew(id, epoch, view.now.instant);
         let offset = request.current_metadata_offset;
         soft.brokers.report(id, broker.fenced, offset);

@@ -14,8 +14,8 @@ const LINES_MAX: usize = 1_000;
 /// The longest reason: it may contain a text of the request.
 const REASON_CHARS_MAX: usize = 300;
 /// `format` takes the newest release by default.
-const REMEDY: &str = " Upgrade the broker, or format a new cluster for its release, such as with \
-                      `-r 4.3` (in a container: KRAFTD_FORMAT_OPTIONS=\"-r 4.3\").";
+const REMEDY: &str = " Upgrade the broker, or format a new cluster for the broker's release, for \
+                      example with `-r 4.3` (in a container: KRAFTD_FORMAT_OPTIONS=\"-r 4.3\").";
 
 /// The rejections that were logged in the current interval.
 #[derive(Debug, Default)]

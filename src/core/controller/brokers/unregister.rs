@@ -151,7 +151,7 @@ pub(in crate::controller) fn controller(
     if view.voters.contains(&id) {
         return Err(ApiError::new(
             ErrorCode::InvalidRequest,
-            format!("Controller {id} is a voter: remove it from the voters first."),
+            format!("Controller {id} is a voter: remove it from the quorum first."),
         ));
     }
     tracing::info!("Unregistered controller {id}");

@@ -148,7 +148,7 @@ pub(super) fn check(
     }
     let known = before.map_or(0, ConfigMap::len);
     if after.len() > KEYS_MAX && after.len() > known {
-        let message = format!("A resource may have {KEYS_MAX} configuration keys.");
+        let message = format!("A resource can have at most {KEYS_MAX} configs.");
         return Err(ApiError::new(ErrorCode::PolicyViolation, message));
     }
     // A key or value that another release stored must not block the changes of other keys.
@@ -288,7 +288,8 @@ fn check_change(
     // Brokers do not know these keys, so they have not checked them.
     if let Some(value) = value.filter(|_| key.starts_with(places::PREFIX)) {
         let own = keys::find(key).filter(|it| it.mode != Mode::ReadOnly);
-        let own = own.ok_or_else(|| invalid(&format!("{key} is no dynamic key of kraftd.")))?;
+        let own =
+            own.ok_or_else(|| invalid(&format!("{key} is not a dynamic config of kraftd.")))?;
         let level = if resource.name.is_empty() {
             Level::Cluster
         } else {
@@ -296,9 +297,9 @@ fn check_change(
         };
         let is_misplaced =
             level == Level::Node && own.mode == Mode::ClusterWide && key != keys::LEADERSHIP;
-        let of_node = is_misplaced.then(|| "it is a default of all brokers".into());
+        let of_node = is_misplaced.then(|| "it can only be set as a cluster-wide default".into());
         if let Some(why) = of_node.or_else(|| why_ignored(key, value, level)) {
-            return Err(invalid(&format!("{key} cannot be set like this: {why}.")));
+            return Err(invalid(&format!("{key} cannot be set: {why}.")));
         }
     }
     if key == CORDONED {

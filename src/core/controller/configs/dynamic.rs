@@ -32,10 +32,10 @@ pub(super) fn why_ignored(name: &str, value: &str, level: Level) -> Option<Strin
     let mode = key.map(|key| key.mode);
     let is_store = ["ssl.key.password", "ssl.keystore.", "ssl.truststore."];
     if !has_prefix && mode == Some(Mode::ReadOnly) {
-        return Some("it cannot change while a node runs".to_owned());
+        return Some("it cannot be changed dynamically".to_owned());
     }
     if is_store.iter().any(|start| name.starts_with(start)) {
-        return Some("it needs the prefix of a listener".to_owned());
+        return Some("it needs a listener prefix".to_owned());
     }
     let is_per_node = mode.map_or(has_prefix, |mode| mode != Mode::ClusterWide);
     if level == Level::Cluster && is_per_node {

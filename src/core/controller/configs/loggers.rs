@@ -95,8 +95,8 @@ fn change(loggers: &Loggers, config: &AlterableConfig) -> Result<Change, ApiErro
             return Ok(());
         }
         Err(invalid(format!(
-            "Logger {logger} does not exist! There are {}, and names of Java's for them, which \
-             are listed with them.",
+            "Logger {logger} does not exist! kraftd's loggers are {}. The Java logger names that \
+             are listed with them are accepted too.",
             Loggers::own_names()
         )))
     };

@@ -106,7 +106,7 @@ impl MinIsr<'_> {
         let common = match self.own.or(defaults.cluster) {
             Some(value) => format!("min ISR {value}"),
             None => format!(
-                "min ISR is in the brokers' files; assuming {}",
+                "min ISR is in the brokers' server.properties; assuming {}",
                 defaults.assumed
             ),
         };

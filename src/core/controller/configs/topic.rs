@@ -344,7 +344,10 @@ impl Typed<'_> {
     fn check_remote(&self, system_enabled: bool) -> Result<(), ApiError> {
         if !system_enabled {
             // The response is Java's, which points to the wrong file.
-            tracing::info!("This controller's file lacks remote.log.storage.system.enable=true");
+            tracing::info!(
+                "This controller's server.properties does not set \
+                 remote.log.storage.system.enable=true"
+            );
             return Err(invalid(
                 "Tiered Storage functionality is disabled in the broker. Topic cannot be \
                  configured with remote log storage.",

@@ -59,7 +59,7 @@ impl Outcome {
             Self::GoesOffline => "would go offline",
             Self::StopsWrites => "would reject acks=all",
             Self::DelaysRecovery => "would stay offline or below min ISR for longer",
-            Self::NoReserve => "would have no replica beyond min ISR",
+            Self::NoReserve => "would have no spare replica above min ISR",
         }
     }
 }

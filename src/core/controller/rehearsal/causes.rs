@@ -18,10 +18,11 @@ use crate::records::{
 };
 use crate::types::{NodeId, Offset, Uuid};
 
-pub(super) const CUT_SHORT: &str = "the decision ends with its leader or with the log";
-pub(super) const RANDOM: &str = "placements are random";
+pub(super) const CUT_SHORT: &str =
+    "the decision's records are cut off by a leader change or by the end of the log";
+pub(super) const RANDOM: &str = "replica placement is random";
 pub(super) const UNKNOWN: &str = "the log does not show the cause";
-const SICK: &str = "the log does not show the evidence about a sick broker";
+const SICK: &str = "the log does not contain the evidence that a broker was sick";
 const NO_CHOICE: &str = "ACLs, quotas, credentials, features and controllers are not rehearsed";
 
 pub(super) type VersionedRequest = (i16, Request);
@@ -154,7 +155,7 @@ impl Cause {
             Record::Partition(_) => Err(Some(RANDOM)),
             Record::RemoveTopic(_) => Ok(Self::DeleteTopic),
             Record::Config(_) if configs_in(records).any(|it| own::is_apart(image, &it.name)) => {
-                Err(Some("kraftd stores its own keys apart"))
+                Err(Some("kraftd stores kraftd-specific configs separately"))
             }
             Record::Config(_) => Ok(Self::Configure),
             _ => Err(Some(NO_CHOICE)),

@@ -18,13 +18,14 @@ const LEVEL_OF_4_2: i16 = 29;
 
 const REASSIGNMENT_END: &str = "Kafka up to 4.2 ends a reassignment when all target replicas are \
     in sync (KAFKA-19975)";
-const OLD_ELR: &str = "Kafka 4.0 elects a last known leader that is fenced, and forgets eligible \
-    replicas when a replica gets its directory";
-const NEW_DISK: &str = "kraftd keeps a replica on a new disk from leading while another one has \
+const OLD_ELR: &str = "Kafka 4.0 elects a last known leader that is fenced, and clears the ELR \
+    when a replica is assigned to a directory";
+const NEW_DISK: &str = "kraftd does not elect a replica on a new disk while another replica has \
     the data";
-const BEST_COPY: &str = "a kraftd controller compares the replicas before a doubtful election, so \
-    it elects later, and with a proof another one. In a log of Java's controllers, compare \
-    unclean.leader.election.enable in the files instead";
+const BEST_COPY: &str = "after an unclean shutdown, kraftd compares the replicas first, so it \
+    elects later, and elects another replica if that one is proven more complete. If Java \
+    controllers wrote the log, check unclean.leader.election.enable in their server.properties \
+    instead";
 
 /// The kinds of decisions that a rehearsal can compare.
 const KINDS: [&str; 13] = [
@@ -138,7 +139,7 @@ fn words(cause: Cause) -> String {
         Cause::Elect => "an election".to_owned(),
         Cause::CreateTopic => "a new topic".to_owned(),
         Cause::DeleteTopic => "the deletion of a topic".to_owned(),
-        Cause::Configure => "a change of the configuration".to_owned(),
+        Cause::Configure => "a config change".to_owned(),
     }
 }
 

@@ -207,8 +207,8 @@ impl BrokerLogQueries {
         let previous_miss = state.missed_election_at.replace(now);
         if previous_miss.is_none_or(|at| now.since(at) >= SMALL_QUERIES_AFTER_THROTTLE_MS) {
             tracing::warn!(
-                "Elections could not compare the logs of broker {id}: a client quota throttles \
-                 the controller's queries; see `kraftd status`"
+                "Could not compare the replicas on broker {id} before a leader election: a client \
+                 quota throttles the controller's queries; see `kraftd status`"
             );
         }
     }
@@ -303,7 +303,10 @@ impl BrokerLogQueries {
                 let is_new = !matches!(state.access, QueryAbility::Refused(_));
                 if is_new && SafeguardPolicy::of(view).compare_ms() > 0 {
                     let id = broker.id;
-                    tracing::warn!("Elections cannot compare the logs of broker {id}: {refusal}");
+                    tracing::warn!(
+                        "Cannot compare the replicas on broker {id} before leader elections: \
+                         {refusal}"
+                    );
                 }
                 QueryAbility::Refused(refusal.clone())
             }

@@ -352,8 +352,8 @@ impl PendingDirectoryAssignments {
         let previous = self.last_kept_offline_at.insert(id, view.now.instant);
         if previous.is_none() {
             tracing::warn!(
-                "Broker {id} has a new log directory for partitions without a leader. These \
-                 replicas do not lead while another one has its data; see `kraftd status`"
+                "Broker {id} has a new log directory for offline partitions. Its replicas are not \
+                 elected while another replica still has the data; see `kraftd status`"
             );
         }
     }

@@ -110,8 +110,8 @@ impl ShutdownGuard {
             ShutdownImpact::NoAvoidableOutage => return ShutdownDecision::Proceed,
             ShutdownImpact::Deadlocked { harm } => {
                 tracing::warn!(
-                    "Released broker {id}, which waits in a circle with other brokers, although \
-                     {harm}"
+                    "Allowing broker {id} to shut down, because it and other brokers are waiting \
+                     for each other, although {harm}"
                 );
                 return ShutdownDecision::Proceed;
             }
@@ -120,8 +120,8 @@ impl ShutdownGuard {
         let since = previous.map_or(now, |delay| delay.since);
         if now.since(since) >= limit_ms {
             tracing::warn!(
-                "Released broker {id} after holding it for {}, although {}; {SHUTDOWN_GUARD} is \
-                 {limit_ms}",
+                "Allowing broker {id} to shut down after a delay of {}, although {}; \
+                 {SHUTDOWN_GUARD} is {limit_ms}",
                 duration(now.since(since)),
                 blocker.harm
             );

@@ -42,12 +42,16 @@ pub(super) fn report_gap(working: &NodeImage, is_unproven: bool) -> bool {
     if is_unproven {
         tracing::warn!(
             "The quorum continues without proof that it has all committed metadata. Its newest \
-             record is of {}. Producer ids and leader epochs skip ahead. If there were later \
-             changes, they are lost: `kraftd recover` takes them from a broker's directory",
+             record is from {}. Producer ids and leader epochs skip ahead. If there were later \
+             changes, they are lost: `kraftd recover` can restore them from a broker's copy of the \
+             metadata log",
             iso_time(working.written())
         );
     } else if is_unfinished {
-        tracing::info!("Skipping leader epochs after a loss: the last leader did not finish");
+        tracing::info!(
+            "Skipping leader epochs after a metadata loss, because the previous active controller \
+             did not finish doing so"
+        );
     }
     is_unproven || is_unfinished
 }
@@ -55,11 +59,12 @@ pub(super) fn report_gap(working: &NodeImage, is_unproven: bool) -> bool {
 pub(super) fn report_active(view: &View<'_>, epoch: Epoch) {
     tracing::info!("This node is the active controller in epoch {epoch}");
     if let limit @ 1.. = SafeguardPolicy::of(view).shutdown_guard_ms() {
-        tracing::info!("The shutdown guard holds a broker for up to {limit} ms");
+        tracing::info!("The shutdown guard delays an unsafe broker shutdown by up to {limit} ms");
         if Defaults::new(view.image, view.settings.min_isr()).is_guessed() {
             tracing::warn!(
-                "The shutdown guard assumes min.insync.replicas=1 for topics without it: set \
-                 the brokers' value in this controller's file, or as a default of the cluster"
+                "The shutdown guard assumes min.insync.replicas=1 for topics that do not set it: \
+                 set the brokers' value in this controller's server.properties, or as a \
+                 cluster-wide default"
             );
         }
     }

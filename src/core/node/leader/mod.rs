@@ -151,12 +151,12 @@ impl Node {
             || controller::is_refused_at_once(&self.view(now, &[]), &meta.context, request);
         let limit = queue_limit_ms(request, &self.settings).filter(|it| *it > 0 || !is_refused());
         let message = if limit.is_some_and(|limit| waited >= limit) {
-            tracing::debug!("Rejected a request that waited for {waited} ms");
+            tracing::debug!("Rejected a request that was queued for {waited} ms");
             None
         } else if let Some(text) = writer.overload() {
             Some(text)
         } else if !soft.works.has_slot(request) {
-            Some("Too many requests that need several steps are in progress.".to_owned())
+            Some("Too many multi-step requests are in progress.".to_owned())
         } else {
             return Ok(());
         };
@@ -410,7 +410,9 @@ impl Node {
             }
             return self.with_soft(now, controller::periodic::left_undone);
         }
-        tracing::error!("Resigning because periodic work cannot be written: {text}");
+        tracing::error!(
+            "Resigning because the records of a periodic task cannot be written: {text}"
+        );
         self.resign(now, effects);
         // After the resignation, which resets it.
         self.skipped_work = Some(0);

@@ -79,14 +79,14 @@ impl Writer {
     pub(super) fn overload(&self) -> Option<String> {
         if self.forks.is_full() {
             return Some(format!(
-                "More than {} batches or {} bytes wait for the disk.",
+                "More than {} batches or {} bytes are waiting to be written to disk.",
                 Forks::COUNT_MAX,
                 Forks::BYTES_MAX
             ));
         }
         self.deferred
             .is_full()
-            .then(|| "Too many replies wait for the disk.".to_owned())
+            .then(|| "Too many responses are waiting for disk writes.".to_owned())
     }
 
     /// Whether an open batch lacks space for the records from the index `from` on.

@@ -8,7 +8,8 @@ pub(in crate::node) fn log_skipped(now: Option<&Incomplete>, before: Option<&Inc
     for reason in now.iter().flat_map(|it| &it.reasons) {
         if before.is_none_or(|before| !before.reasons.contains(reason)) {
             tracing::warn!(
-                "Skipped a record, so the view is incomplete; upgrade kraftd: {}",
+                "Skipped a record, so this node's view of the metadata is incomplete; upgrade \
+                 kraftd: {}",
                 OneLine(reason)
             );
         }

@@ -57,11 +57,11 @@ impl Node {
         }
         self.snapshots.requested = true;
         if self.snapshots.writing {
-            tracing::info!("Another snapshot follows the current one");
+            tracing::info!("A snapshot is being written; the requested one will follow it");
         } else if committed.incomplete().is_some() {
-            tracing::info!("Snapshot skipped: the view is incomplete");
+            tracing::info!("Snapshot skipped: this node's view of the metadata is incomplete");
         } else if committed.image().open_transaction().is_some() {
-            tracing::info!("The snapshot waits for the end of a metadata transaction");
+            tracing::info!("The snapshot is delayed until the open metadata transaction ends");
         }
         self.snapshot_if_due(now, effects);
     }

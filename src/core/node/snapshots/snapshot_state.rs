@@ -165,13 +165,13 @@ impl Snapshots {
         }
         if self.bytes >= self.rules.bytes_between {
             return Some(format!(
-                "{} bytes were committed since the last",
+                "{} bytes were committed since the last snapshot",
                 self.bytes
             ));
         }
         let age = now.since(since);
         let is_old = self.rules.interval_ms.is_some_and(|ms| age >= ms);
-        is_old.then(|| format!("the last one is {age} ms old"))
+        is_old.then(|| format!("the last snapshot is {age} ms old"))
     }
 }
 
@@ -209,7 +209,7 @@ mod tests {
         assert_eq!(why(&mut snapshots, 5_999, 11), "not due");
         assert_eq!(
             why(&mut snapshots, 6_000, 11),
-            "the last one is 1000 ms old"
+            "the last snapshot is 1000 ms old"
         );
         assert_eq!(why(&mut snapshots, 6_000, 10), "not due");
         snapshots.add_committed(1);

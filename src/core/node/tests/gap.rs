@@ -117,7 +117,7 @@ fn leader_after_a_jump_skips_producer_ids_and_without_proof_also_epochs() {
         assert_eq!(warnings.contains("without proof"), is_unproven);
         if is_unproven {
             assert!(
-                warnings.contains(&format!("record is of {written}.")),
+                warnings.contains(&format!("record is from {written}.")),
                 "{warnings}"
             );
             assert_eq!(after.len(), 2);

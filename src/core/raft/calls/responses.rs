@@ -303,8 +303,8 @@ impl Raft {
 
         let advice = match code {
             ErrorCode::InconsistentClusterId => {
-                "one of the two nodes belongs to another cluster: compare the cluster.id in \
-                 their meta.properties, and the addresses in their configurations"
+                "one of the two nodes belongs to another cluster: compare the cluster.id in their \
+                 meta.properties, and the addresses in their configs"
             }
             ErrorCode::ClusterAuthorizationFailed => "it does not authorize this node",
             _ => "see its log",
@@ -314,7 +314,7 @@ impl Raft {
             %code,
             cluster = self.config.cluster_id,
             count,
-            "A node rejects the requests of this node: {advice}"
+            "Another node is rejecting this node's requests: {advice}"
         );
     }
 

@@ -229,7 +229,7 @@ impl Raft {
                 own_epoch = self.epoch.0,
                 own_leader = known_leader.map(|leader| leader.0),
                 count = self.rejected_leader_claims,
-                "Rejected a contradicting claim of leadership"
+                "Rejected a conflicting claim of leadership"
             );
         }
     }

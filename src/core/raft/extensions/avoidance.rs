@@ -79,7 +79,10 @@ impl LeaderAvoidance {
         }
 
         if self.candidacy_delay.is_none() {
-            tracing::info!("This node avoids leading, and leaves the election to the other voters");
+            tracing::info!(
+                "This node is configured to avoid leadership, and leaves the election to the other \
+                 voters"
+            );
             self.start_candidacy_delay(state.config, now);
         }
         self.candidacy_delay != Some(CandidacyDelay::Expired)

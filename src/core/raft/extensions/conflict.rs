@@ -172,7 +172,7 @@ impl ConflictDetector {
         if !claim.is_from_running_leader || has_live_leader {
             return ConflictAction::None;
         }
-        let proof = "this epoch has had another leader";
+        let proof = "this epoch already had a different leader";
         self.record_proof(state, claim.leader, proof, step)
     }
 
@@ -189,7 +189,7 @@ impl ConflictDetector {
             && local != remote
         {
             return Err(Rejection::LostCommitted(
-                "its log has other records in the last epoch of this log",
+                "its log has different records in the last epoch of the local log",
             ));
         }
 
@@ -296,7 +296,11 @@ impl ConflictDetector {
             HaltScope::Undecided => HaltScope::Quorum,
             decided => decided,
         };
-        self.set_halt_scope(scope, "this node has compared the brokers of both", step);
+        self.set_halt_scope(
+            scope,
+            "this node has compared the brokers that follow each log",
+            step,
+        );
     }
 
     fn set_halt_scope(&mut self, scope: HaltScope, why: &str, step: &mut Step) {
@@ -361,7 +365,10 @@ impl ConflictDetector {
         if !is_new {
             return ConflictAction::None;
         }
-        self.record_conflict(adopted, &format!("voter {} has the proof", status.key.id))
+        self.record_conflict(
+            adopted,
+            &format!("voter {} has evidence of the conflict", status.key.id),
+        )
     }
 
     /// Records that this node's log has the same history as that of the reporting voter, if that
@@ -389,7 +396,10 @@ impl ConflictDetector {
         if needs_comparison && is_unchanged_side && has_same_history(state, status) {
             self.history_of = Some(voter);
             step.quorum_changed = true;
-            tracing::info!("This node has the history of voter {}", status.key.id);
+            tracing::info!(
+                "This node's metadata log matches that of voter {}",
+                status.key.id
+            );
         }
     }
 
@@ -431,17 +441,19 @@ impl ConflictDetector {
         let variable = Choice::VARIABLE;
         let consequence = match conflict.halt_scope {
             HaltScope::Undecided => {
-                "This node has stopped, and checks whether the quorum must stop too".to_owned()
+                "This node has halted, and is checking whether the whole quorum must halt \
+                 too"
+                .to_owned()
             }
             HaltScope::Voter => {
-                "A stop of the quorum would save no partition, so the other voters \
-                                 continue. This node keeps its log, and neither votes nor serves; \
-                                 `kraftd quorum` shows what to do"
+                "Halting the whole quorum would not protect any partition, so the other voters \
+                                 continue. This node keeps its log, and neither votes nor serves \
+                                 requests; `kraftd quorum` shows what to do"
                     .to_owned()
             }
             HaltScope::Quorum => format!(
-                "This node neither votes nor serves until you choose one. Compare them with \
-                 `kraftd quorum`. If all voters run kraftd, then restart them with \
+                "This node neither votes nor serves requests until you choose one of the logs. \
+                 Compare them with `kraftd quorum`. If all voters run kraftd, restart them with \
                  --keep-history or {variable} set to {first} or {second}"
             ),
         };

@@ -385,7 +385,7 @@ impl LeaderPreference {
             TakeoverStage::AwaitingLeaderConnection if still_follows => {
                 tracing::warn!(
                     "This node prefers to lead, but the leader does not connect to it: check its \
-                     advertised address, the firewalls and the login"
+                     advertised address, the firewalls and the credentials"
                 );
                 TakeoverAction::None
             }

@@ -95,8 +95,9 @@ impl RestoreCheck {
             *id != state.local_id() && self.voters.get(id) != Some(&RestoreMatch::SameOrLater)
         });
         tracing::warn!(
-            "This node does not vote until most voters run on directories from the same run of \
-             `kraftd move` or `kraftd recover`. These do not answer, or have another log: {}",
+            "This node does not vote until a majority of the voters use directories from the same \
+             run of `kraftd move` or `kraftd recover`. These voters are not responding, or have a \
+             different log: {}",
             list(missing)
         );
     }

@@ -94,18 +94,18 @@ impl StaticVoterClaim {
             && let Some(other) = self.previous_directory
         {
             tracing::warn!(
-                "Voter {id} does not count: two processes fetch with its id, from the directories \
-                 {} and {directory}. Stop the one that is not the controller, and give it another \
-                 node.id",
+                "Voter {id} does not count toward the majority: two processes are fetching with \
+                 its id, from the directories {} and {directory}. Stop the one that is not the \
+                 controller, and give it another node.id",
                 base64url(other)
             );
             self.warned_at = Some(now);
         } else if now.since(self.since) >= CONFIRMATION_WARNING_MS {
             tracing::warn!(
-                "Voter {id} does not count: a process fetches with its id from the directory \
-                 {directory}, but no controller at its address confirms that directory. If that \
-                 process is the voter, check controller.quorum.voters, the network and the login; \
-                 otherwise give it another node.id"
+                "Voter {id} does not count toward the majority: a process is fetching with its id \
+                 from the directory {directory}, but no controller at its address confirms that \
+                 directory. If that process is the voter, check controller.quorum.voters, the \
+                 network and the credentials; otherwise give it another node.id"
             );
             self.warned_at = Some(now);
         }
@@ -160,7 +160,10 @@ impl StaticVoterClaims {
         claim.needs_confirmation = false;
         if claim.warned_at.take().is_some() {
             let directory = base64url(claim.directory);
-            tracing::info!("Voter {id} counts again: its address confirmed directory {directory}");
+            tracing::info!(
+                "Voter {id} counts again: the controller at its address confirmed directory \
+                 {directory}"
+            );
         }
         true
     }

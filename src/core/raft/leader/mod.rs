@@ -158,7 +158,7 @@ impl LeaderContext<'_> {
     pub(super) fn handle_timers(&mut self, step: &mut Step) {
         let now = step.now.instant;
         if self.state.check_quorum.must_resign(now) {
-            self.resign(step, "a majority of the voters does not fetch");
+            self.resign(step, "a majority of the voters is not fetching");
         } else if self.state.slow_disk_deadline(self.log, self.config) <= now {
             let why = "its disk is much slower than those of the other voters";
             self.resign(step, why);

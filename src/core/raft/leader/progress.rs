@@ -116,11 +116,11 @@ impl ReplicaProgress {
         if let Some(&target) = self.recovering_voters.get(&voter) {
             if (target..=leader_end).contains(&offset) {
                 self.recovering_voters.remove(&voter);
-                tracing::info!("Voter {id} has recovered and counts again");
+                tracing::info!("Voter {id} has recovered and counts again toward the majority");
             }
         } else if fetch.is_log_end_probe() {
             self.recovering_voters.insert(voter, leader_end);
-            tracing::warn!("Voter {id} is recovering and does not vote; its log says why");
+            tracing::warn!("Voter {id} is recovering and does not vote; its server log says why");
         } else if let Some(known) = self.contradicted_end(voter, offset, now) {
             self.recovering_voters.insert(voter, leader_end);
             tracing::warn!(

@@ -195,7 +195,8 @@ impl LeaderContext<'_> {
                 }
             }
             Ok(PeerResponse::NoController) => invalid_request(format!(
-                "Aborted add voter operation for {} since its endpoint is no controller listener",
+                "Aborted add voter operation for {} since its endpoint is not a controller \
+                 listener",
                 format_key(voter)
             )),
             // The request's own timeout will end the change.
@@ -338,8 +339,8 @@ impl LeaderContext<'_> {
         }
 
         Err(request_timed_out(format!(
-            "Cannot remove voter {} since the others would have no majority: the voters {} do not \
-             fetch. Start or remove those first",
+            "Cannot remove voter {} since the others would have no majority: the voters {} are not \
+             fetching. Start or remove those first",
             format_key(removed),
             format_keys(&silent)
         )))
@@ -472,8 +473,8 @@ impl LeaderContext<'_> {
             tracing::warn!(
                 "Node {} fetches with directory id {}, but the voter has directory id {}, so the \
                  node does not vote. If its disk was replaced, run `{remove}`, then `{add}`; \
-                 controller.quorum.auto.join.enable=true on that node does both. If the voter \
-                 still runs, keep it: a broker or another controller has its id",
+                 controller.quorum.auto.join.enable=true on that node does both. If the voter is \
+                 still running, keep it: a broker or another controller has its id",
                 observer.id,
                 base64url(observer.directory),
                 base64url(voter.key.directory),

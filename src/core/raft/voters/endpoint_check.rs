@@ -80,8 +80,8 @@ impl LeaderContext<'_> {
         let why = match outcome {
             Ok(PeerResponse::Versions { .. }) => return self.pass_endpoint_check(id, step),
             Err(CallFault::Closed) => "refuses connections",
-            Err(CallFault::Silent) => "cannot be resolved, reached or logged in to",
-            Ok(_) | Err(CallFault::Unsupported | CallFault::Garbage) => "is no controller",
+            Err(CallFault::Silent) => "cannot be resolved or reached, or authentication failed",
+            Ok(_) | Err(CallFault::Unsupported | CallFault::Garbage) => "is not a controller",
         };
         self.fail_endpoint_check(id, why, step);
     }

@@ -50,7 +50,7 @@ fn number_of_keys_is_limited() {
         .collect();
     let found = alter(&mut world, change(4, "2", &sets));
     assert!(
-        found[0].starts_with("44: A resource may have 2000"),
+        found[0].starts_with("44: A resource can have at most 2000"),
         "{found:?}"
     );
     assert_eq!(alter(&mut world, change(4, "2", &sets[1..])).len(), 2_000);

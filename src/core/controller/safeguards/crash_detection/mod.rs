@@ -124,9 +124,9 @@ impl ReasonNotToFence {
     const fn message(self) -> &'static str {
         match self {
             Self::ControllerStalled => "this controller has stalled",
-            Self::NoWitness => "a broker with the same partitions shows no sign of life",
+            Self::NoWitness => "a broker that could take over its partitions shows no sign of life",
             Self::TooManyCrashes => "too many brokers seem to have crashed",
-            Self::UncleanElection => "a partition would get an unclean election",
+            Self::UncleanElection => "fencing it would cause an unclean election",
             Self::Exempt => "it has a replica of a topic that allows unclean elections",
         }
     }
@@ -443,7 +443,8 @@ impl CrashDetector {
             (Ok(_), Confirming) if is_exempt() => ReasonNotToFence::Exempt,
             (Ok(unprobed), Confirming) if unprobed.is_empty() => {
                 tracing::info!(
-                    "Fencing broker {id}: it has crashed; it is not connected, and its port refuses"
+                    "Fencing broker {id}: it has crashed; it is disconnected, and its port refuses \
+                     connections"
                 );
                 self.fenced_at.insert(id, now);
                 return Some(suspect);
@@ -475,7 +476,10 @@ impl CrashDetector {
             self.retry_crash_investigation_later(view, id, investigation);
         } else {
             let reason = objection.message();
-            tracing::info!("Broker {id} seems to have crashed, but keeps its session: {reason}");
+            tracing::info!(
+                "Broker {id} seems to have crashed, but is not fenced before its session expires: \
+                 {reason}"
+            );
         }
         None
     }

@@ -50,7 +50,7 @@ pub(super) fn report_comparison(
         let role = if proof.is_some() {
             "broker"
         } else {
-            "Kafka's choice"
+            "Kafka's default candidate"
         };
         tracing::warn!(
             "Electing {role} {leader} for {name}-{index}, although {}: {candidates}",
@@ -129,7 +129,8 @@ fn report_overruled_election(
     let index = found.index;
     let choice = candidates.choice.broker;
     tracing::warn!(
-        "Electing broker {leader} instead of {choice} for {name}-{index} in a rescue: {candidates}"
+        "Electing broker {leader} instead of {choice} for {name}-{index}, because its replica is \
+         more complete: {candidates}"
     );
 
     let evidence_of = |broker| {

@@ -182,7 +182,7 @@ impl std::fmt::Display for ElectionCandidates<'_> {
                     )
                 }
                 Some(log) => format!("the log of broker {id} {log}"),
-                None => format!("broker {id} has not answered"),
+                None => format!("broker {id} has not responded"),
             }
         });
         f.write_str(&Vec::from_iter(parts).join("; "))

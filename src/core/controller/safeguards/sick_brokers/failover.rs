@@ -373,7 +373,10 @@ impl SickBrokerSafeguard {
                 let id = new.broker;
                 let illness = new.illness.name();
                 let peers = list(&new.peers);
-                tracing::warn!("Verdict on broker {id}: {illness}; stalls with brokers [{peers}]");
+                tracing::warn!(
+                    "Broker {id} is diagnosed as {illness}; replication is stalled with brokers \
+                     [{peers}]"
+                );
             }
         }
 
@@ -462,7 +465,7 @@ impl SickBrokerSafeguard {
             if quarantine.advance_quarantine_and_decide_release(&planner, broker, &mut records)
                 == ReleaseDecision::Release
             {
-                tracing::info!("Broker {id} no longer counts as sick");
+                tracing::info!("Broker {id} is no longer considered sick");
 
                 // If the broker falls sick again within twice the longest readmission backoff, that
                 // counts as one more failure.
@@ -508,7 +511,10 @@ impl SickBrokerSafeguard {
     fn start_quarantine(&mut self, view: &View<'_>, broker: &Broker, illness: Illness) {
         let id = broker.id;
         let quarantine = self.quarantines.entry(id).or_insert_with(|| {
-            tracing::warn!("Broker {id} is {}; moving its leaders", illness.name());
+            tracing::warn!(
+                "Broker {id} is {}; moving leadership away from it",
+                illness.name()
+            );
             let past = self.past_quarantines.remove(&id);
             Quarantine::new(view, past.map_or(0, |past| past.failures))
         });
@@ -533,7 +539,7 @@ impl SickBrokerSafeguard {
             .unzip();
         if !keys.is_empty() {
             tracing::warn!(
-                "Broker {id} is lagging; taking it out of {} ISRs",
+                "Broker {id} is lagging; removing it from {} ISRs",
                 keys.len()
             );
         }

@@ -114,7 +114,7 @@ impl Raft {
                 leader: self.leader(),
             },
         };
-        self.transition(step, to, "there are two histories");
+        self.transition(step, to, "there are conflicting metadata logs");
     }
 }
 

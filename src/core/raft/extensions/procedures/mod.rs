@@ -20,7 +20,7 @@ impl Raft {
         let (extensions, state, _) = self.lend_extensions();
         extensions
             .conflicts
-            .log_conflict("this node has stored the proof");
+            .log_conflict("this node has stored evidence of the conflict");
         extensions.preference.back_off_after_crashes(state, now);
 
         self.advance_recovery(step);

@@ -69,8 +69,9 @@ impl ClockReports {
         let error_ms = time.0.abs_diff(now.wall.0);
         if error_ms > TOLERANCE_MS {
             tracing::warn!(
-                "The clock of this node differs by {} s from the time that the other controllers \
-                 and its log allow, so its epoch follows that time: check the clocks",
+                "The local clock differs by {} s from the time derived from the other controllers \
+                 and the metadata log, so this node bases its epoch on the derived time: check the \
+                 clocks",
                 error_ms / 1_000
             );
         }

@@ -367,17 +367,19 @@ impl RecoveryEvidence {
     pub(super) fn log(&self) {
         let (epoch, end) = self.longest;
         for peer in &self.given_up {
-            tracing::warn!("As requested, this node gives up {peer}, which does not answer");
+            tracing::warn!(
+                "As requested, this node stops waiting for {peer}, which is not responding"
+            );
         }
         tracing::info!(
-            "This node votes for the longest log of the controllers, which ends at offset {end} in \
-             epoch {epoch}"
+            "This node votes for the longest log among the controllers, which ends at offset {end} \
+             in epoch {epoch}"
         );
         if self.is_unproven {
             tracing::warn!(
                 "Too few logs are intact to prove that no committed metadata is missing. If the \
-                 next leader is Java's controller or an older kraftd, it can give out producer ids \
-                 and leader epochs twice: in that case use `kraftd recover`, unless nothing is lost"
+                 next leader is a Java controller or an older kraftd, it can reuse producer ids \
+                 and leader epochs: in that case use `kraftd recover`, unless nothing was lost"
             );
         }
     }
@@ -394,47 +396,50 @@ impl fmt::Display for RecoveryBlocker {
 
         match self {
             Self::HealthyMajority => f.write_str("they are a majority and elect a leader"),
-            Self::NotNeeded => f.write_str("no controller that answers has this node as a voter"),
+            Self::NotNeeded => f.write_str("no responding controller lists this node as a voter"),
             Self::Undecided(peer) => write!(
                 f,
-                "{peer} runs, but does not report its log. It follows a leader, rejects this \
-                 node's requests, or recovers with an older kraftd, which then needs an upgrade"
+                "{peer} is running, but does not report its log. It is following a leader, \
+                 rejecting this node's requests, or recovering with an older kraftd, which then \
+                 needs an upgrade"
             ),
             Self::Silent {
                 names,
                 option,
                 accepted_log,
             } => {
-                write!(f, "no answer from {names}. Start all controllers")?;
+                write!(f, "no response from {names}. Start all controllers")?;
                 match option {
                     Some(option) => write!(
                         f,
                         ". If that is impossible, start the recovering ones with {}",
                         advice(option, *accepted_log)
                     ),
-                    None => f.write_str(". If a majority is lost for good, use `kraftd recover`"),
+                    None => {
+                        f.write_str(". If a majority is lost permanently, use `kraftd recover`")
+                    }
                 }
             }
             Self::LostMajority(accepted_log) => write!(
                 f,
-                "all answer, but a majority has lost records. Restore them, or start the \
+                "all voters respond, but a majority has lost records. Restore them, or start the \
                  recovering voters with {}",
                 advice("--accept-lost-log", *accepted_log)
             ),
             Self::OtherHistory(peer) => write!(
                 f,
-                "{peer} may have another history. Restart it with the same --keep-history, or \
-                 stop it"
+                "{peer} may have a conflicting metadata log. Restart it with the same \
+                 --keep-history, or stop it"
             ),
             Self::ChosenMissing(id) => write!(
                 f,
-                "voter {id}, whose history was chosen, does not answer or has no log. Start it, or \
-                 use `kraftd recover`"
+                "voter {id}, whose log was chosen with --keep-history, is not responding or has no \
+                 log. Start it, or use `kraftd recover`"
             ),
             Self::NonVoter(id) => write!(
                 f,
-                "only node {id} has the longest log, but is no voter. Use `kraftd recover` with \
-                 its log directory"
+                "only node {id} has the longest log, but it is not a voter. Use `kraftd recover` \
+                 with its log directory"
             ),
         }
     }

@@ -348,8 +348,9 @@ impl LossRecovery {
             Ok(epoch) => epoch,
             Err(epoch) => {
                 tracing::warn!(
-                    "The clock of this node is wrong, or one was at an earlier loss, so it \
-                     continues in epoch {epoch}, which it may have used before: check the clocks"
+                    "The local clock is wrong, or a clock was wrong during an earlier recovery, so \
+                     this node continues in epoch {epoch}, which it may have used before: check \
+                     the clocks"
                 );
                 epoch
             }
@@ -401,7 +402,7 @@ impl LossRecovery {
     pub(super) fn log_recovery_start(&mut self, loss: Loss, now: Instant) {
         if self.logged_at.is_none() {
             self.logged_at = Some(now);
-            tracing::warn!("This node recovers before it votes again: {loss}");
+            tracing::warn!("This node must recover before it votes again: {loss}");
         }
     }
 
@@ -423,7 +424,7 @@ impl LossRecovery {
             }
         } else if let Some(blocker) = &self.blocker {
             tracing::warn!(
-                "Recovery waits for the other voters: {blocker}. This node recovers because \
+                "Recovery waits for the other voters: {blocker}. This node is recovering because \
                  {loss}; its log ends at offset {end}"
             );
         } else {

@@ -472,7 +472,7 @@ fn node_that_is_no_controller_is_not_added() {
     let outcome = Ok(PeerResponse::NoController);
     let (_, code, text) = responses(&rig.drive(Input::Answered { call, outcome })).remove(0);
     assert_eq!(code, ErrorCode::InvalidRequest);
-    assert!(text.unwrap().ends_with("is no controller listener"));
+    assert!(text.unwrap().ends_with("is not a controller listener"));
     assert_eq!(rig.ids(), [1]);
 }
 
