@@ -83,7 +83,7 @@ impl ClientLogin {
                     findings.push(super::jaas::hidden(
                         &own,
                         Severity::Unsupported,
-                        "has a username that is not ASCII, which Kafka's SCRAM servers refuse",
+                        "has a username that is not ASCII, which Kafka's SCRAM servers reject",
                         "use a username of ASCII letters",
                     ));
                 }
@@ -166,7 +166,7 @@ fn user(scope: &Scope, entry: &Entry, findings: &mut Vec<Finding>) -> (String, S
                 scope,
                 Severity::Unsupported,
                 &format!(
-                    "has no {key}, so this node cannot log in at {}",
+                    "has no {key}, so this node cannot authenticate to {}",
                     scope.peers()
                 ),
                 &format!("add the option {key}=\"...\""),
@@ -191,8 +191,8 @@ fn check_own_user(scope: &Scope, entry: &Entry, name: &str, password: &str) -> O
             Severity::Warning,
             &format!("does not accept its own user '{user}' with this password"),
             &format!(
-                "set the option user_{user} to the same password, unless the other controllers \
-                 have entries of their own"
+                "set the option user_{user} to the same password, unless the other controllers use \
+                 different JAAS entries"
             ),
         )
     })

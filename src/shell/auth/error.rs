@@ -90,9 +90,9 @@ pub enum SaslClientError {
     ScramFinalMessageInvalid,
     #[error("the server does not know the password: invalid SCRAM signature")]
     ScramSignatureInvalid,
-    #[error("the server rejected the login: {}", quote(.server_error))]
+    #[error("the server rejected the authentication: {}", quote(.server_error))]
     ScramRejected { server_error: String },
-    #[error("the SCRAM exchange is over")]
+    #[error("the SCRAM exchange is already complete")]
     ScramExchangeOver,
 
     #[error("this node has no OAUTHBEARER token yet")]
@@ -103,7 +103,7 @@ pub enum SaslClientError {
     UnexpectedChallenge,
     #[error("the server rejected the token: {}", quote(.response))]
     TokenRejected { response: String },
-    #[error("the login is over")]
+    #[error("the SASL exchange is already complete")]
     TokenExchangeOver,
 
     #[cfg(feature = "gssapi")]

@@ -24,7 +24,7 @@ pub(super) fn find(scope: &Scope, name: &str, module: &str) -> Result<Entry, Fin
         })?;
         if entry.module != module {
             let rule =
-                format!("{name} needs another login module; Java plugins do not run in kraftd");
+                format!("{name} needs a different login module; Java plugins do not run in kraftd");
             let fix = format!("start the entry with {module}");
             return Err(hidden(scope, Severity::Unsupported, &rule, &fix));
         }
@@ -44,7 +44,7 @@ pub(super) fn find(scope: &Scope, name: &str, module: &str) -> Result<Entry, Fin
     }
 
     let others = match scope.set(KEY) {
-        Some(_) => format!("; {} is not read for it", scope.name_of(KEY)),
+        Some(_) => format!("; {} does not apply to this mechanism", scope.name_of(KEY)),
         None => String::new(),
     };
     let place = if scope.is_client() {
@@ -60,7 +60,7 @@ pub(super) fn find(scope: &Scope, name: &str, module: &str) -> Result<Entry, Fin
         value: None,
         rule: format!("is not set, and {name} needs a JAAS entry{place}{others}"),
         fix: format!(
-            "set it to \"{module} required ... ;\", or name a JAAS file with \
+            "set it to \"{module} required ... ;\", or specify a JAAS file with \
              KAFKA_OPTS=-D{PROPERTY}=FILE"
         ),
     })

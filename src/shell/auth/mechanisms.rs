@@ -136,8 +136,8 @@ impl Mechanisms {
                 origin: None,
                 key: scope.name_of(ENABLED),
                 value: Some(String::new()),
-                rule: "no client can log in without a mechanism".to_owned(),
-                fix: "name at least one mechanism, for example SCRAM-SHA-512".to_owned(),
+                rule: "no client can authenticate without a mechanism".to_owned(),
+                fix: "list at least one mechanism, for example SCRAM-SHA-512".to_owned(),
             });
         }
         let mut offers = Vec::new();
@@ -228,7 +228,7 @@ impl Offer {
                     return Err(vec![hidden(
                         &scope,
                         Severity::Unsupported,
-                        "names no user, so no client can log in with PLAIN",
+                        "defines no user, so no client can authenticate with PLAIN",
                         "add an option user_NAME=\"PASSWORD\" for each user",
                     )]);
                 }
@@ -267,8 +267,11 @@ pub(super) fn find(scope: &Scope, key: &str, name: &str) -> Result<Mechanism, Fi
         )
     } else {
         (
-            format!("'{}' is not a mechanism of Kafka", quote(name)),
-            "use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI, in capitals",
+            format!(
+                "'{}' is not a SASL mechanism that Kafka supports",
+                quote(name)
+            ),
+            "use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI, in upper case",
         )
     };
     Err(Finding {
@@ -314,6 +317,6 @@ pub(super) fn plugin(scope: &Scope, key: &str, builtin: &str, class: &str) -> Op
         key: scope.name_of(key),
         value: Some(quote(class)),
         rule: "is a Java plugin, which cannot run in kraftd".to_owned(),
-        fix: "remove the key to use Kafka's default class, which is built in".to_owned(),
+        fix: "remove the config to use Kafka's default class, which is built in".to_owned(),
     })
 }

@@ -40,7 +40,8 @@ impl Review<'_> {
                 self.error(CLASS, rule, &use_standard);
             }
             _ => {
-                let rule = "authorizers are Java plugins, kraftd has only the one of Kafka";
+                let rule =
+                    "authorizers are Java plugins; kraftd supports only Kafka's StandardAuthorizer";
                 let fix = format!("{use_standard}, or remove it to allow everything");
                 self.find(Severity::Unsupported, CLASS, rule, &fix);
             }
@@ -109,7 +110,8 @@ impl Review<'_> {
             let fix = "use a listener with client certificates or SASL, and add those principals";
             self.warn(SUPER_USERS, &rule, fix);
         } else if !is_anonymous && !users.iter().any(is_named) {
-            let rule = format!("names no authenticated user: brokers and controllers {fate}");
+            let rule =
+                format!("contains no authenticated principal: brokers and controllers {fate}");
             self.warn(SUPER_USERS, &rule, "add their principals as User:name");
         } else if !is_anonymous && is_open {
             let rule =
@@ -198,7 +200,7 @@ mod tests {
 
     #[test]
     fn authenticated_brokers_without_rights_are_warned_of() {
-        let words = "names no authenticated user";
+        let words = "no authenticated principal";
         let sasl = "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT";
         for users in ["", "user:broker", "User:ANONYMOUS"] {
             assert!(is_warned(&[sasl, &format!("super.users={users}")], words));

@@ -27,13 +27,14 @@ pub(crate) fn broker_file(values: &Values) -> Option<Finding> {
     let (severity, rule, fix) = match values.list(ROLES) {
         Some([role]) if role == "broker" => (
             Severity::Unsupported,
-            "kraftd runs only the controller role, and this is the file of a broker",
-            "start it with kafka-server-start.sh, and give kraftd the file of a controller",
+            "kraftd runs only the controller role, and this is the config of a broker",
+            "start it with kafka-server-start.sh, and give kraftd a controller's config",
         ),
         None if !values.is_set(ROLES) && values.is_set("zookeeper.connect") => (
             Severity::Error,
-            "is not set, and with zookeeper.connect this is the file of a broker in ZooKeeper mode",
-            "migrate the cluster with Kafka 3.9, and give kraftd the file of a controller",
+            "is not set, and with zookeeper.connect this is the config of a broker in ZooKeeper \
+             mode",
+            "migrate the cluster with Kafka 3.9, and give kraftd a controller's config",
         ),
         _ => return None,
     };
@@ -116,13 +117,14 @@ impl<'a> Review<'a> {
         let (key, rule) = match self.values.text(BROKER_CLIENT_LISTENER) {
             None if self.values.is_set(BROKER_CLIENT_CONFIG) => (
                 BROKER_CLIENT_CONFIG,
-                "needs kraftd.broker.client.listener, so that no other listener gets the login",
+                "needs kraftd.broker.client.listener, so that the credentials are not sent to the \
+                 wrong listener",
             ),
             Some(name) if name.contains([':', ',', ' ']) => {
                 (BROKER_CLIENT_LISTENER, "is not the name of a listener")
             }
             Some(name) if controllers.iter().any(|it| it.eq_ignore_ascii_case(name)) => {
-                (BROKER_CLIENT_LISTENER, "is a listener of the controllers")
+                (BROKER_CLIENT_LISTENER, "is a controller listener")
             }
             Some(name) => return self.broker_client_listener(name),
             None => return,
@@ -141,7 +143,8 @@ impl<'a> Review<'a> {
             && known.keys().any(is_of_brokers)
             && !known.contains_key(&name.to_uppercase())
         {
-            let fix = "correct the name, or add it there; `kraftd protections FILE` tries it";
+            let fix =
+                "correct the name, or add it there; `kraftd protections FILE` tests the connection";
             self.warn(
                 BROKER_CLIENT_LISTENER,
                 "is not in listener.security.protocol.map",
@@ -197,22 +200,23 @@ impl<'a> Review<'a> {
         if entries.is_empty() && servers.is_empty() {
             self.error(
                 SERVERS,
-                "neither it nor controller.quorum.voters names a controller",
+                "neither it nor controller.quorum.voters lists a controller",
                 "set controller.quorum.bootstrap.servers to the host:port of the controllers",
             );
         }
         self.own_voter();
         self.other_voters();
         if entries.len() > self.facts.voters.len() {
-            let rule = "has an id twice, the last entry counts";
+            let rule = "has a duplicate id; the last entry is used";
             self.warn(VOTERS, rule, "remove the other entries");
         }
         if !entries.is_empty() && !servers.is_empty() {
             self.find(
                 Severity::Note,
                 SERVERS,
-                "has no effect on the quorum while controller.quorum.voters names its voters",
-                "remove it for a static quorum (kraft.version 0), else controller.quorum.voters",
+                "has no effect on the quorum while controller.quorum.voters is set",
+                "remove it for a static quorum (kraft.version 0); otherwise remove \
+                 controller.quorum.voters",
             );
         }
     }
@@ -224,14 +228,14 @@ impl<'a> Review<'a> {
         let is_voter = self.facts.voters.keys().any(|id| i64::from(id.0) == node);
         if self.has_role(Role::Controller) {
             if !self.facts.voters.is_empty() && !is_voter {
-                let rule = format!("must have this controller's node.id {node}");
+                let rule = format!("must contain this controller's node.id {node}");
                 let fix = format!("add {node}@host:port, or correct node.id");
                 self.error(VOTERS, &rule, &fix);
             }
             return;
         }
         if is_voter {
-            let rule = format!("must not have this broker's node.id {node}");
+            let rule = format!("must not contain this broker's node.id {node}");
             self.error(VOTERS, &rule, "list only controllers");
         }
         const AUTO_JOIN: &str = "controller.quorum.auto.join.enable";
@@ -258,7 +262,7 @@ impl<'a> Review<'a> {
             quote(&listener.name),
             listener.port
         );
-        let fix = "use the same port, or name a forwarded port in advertised.listeners";
+        let fix = "use the same port, or set the forwarded port in advertised.listeners";
         self.warn(VOTERS, &rule, fix);
     }
 
@@ -371,7 +375,7 @@ impl<'a> Review<'a> {
         let upper = name.to_uppercase();
         let case = match upper == name {
             true => "",
-            false => ", names are compared in capitals",
+            false => ", and names are compared in upper case",
         };
         let (name, upper) = (quote(name), quote(&upper));
         self.error(
@@ -429,7 +433,7 @@ impl<'a> Review<'a> {
             self.error(
                 ADVERTISED,
                 "has no listener for clients",
-                "add a listener that controller.listener.names does not have",
+                "add a listener that controller.listener.names does not contain",
             );
         }
         if let Some(name) = clients.iter().find(|name| !self.listens(name)) {
@@ -450,11 +454,11 @@ impl<'a> Review<'a> {
         let has_protocol = |name: &str| self.facts.protocols.contains_key(&name.to_uppercase());
         if let Some(name) = names.iter().find(|name| !has_protocol(name)) {
             let name = quote(name);
-            let rule = format!("has {name}, which {PROTOCOL_MAP} does not have");
+            let rule = format!("has {name}, which is not in {PROTOCOL_MAP}");
             self.error(CONTROLLER_NAMES, &rule, "add it to the map");
         }
         if names.len() > 1 {
-            let rule = "a broker uses only the first";
+            let rule = "a broker uses only the first listener name";
             self.warn(CONTROLLER_NAMES, rule, "remove the others");
         }
     }
@@ -470,7 +474,7 @@ impl<'a> Review<'a> {
         let name = self.values.text(INTER_BROKER).map(str::to_uppercase);
         if let Some(name) = &name {
             if self.values.is_set(INTER_BROKER_PROTOCOL) {
-                let rule = "and security.inter.broker.protocol exclude each other";
+                let rule = "cannot be set together with security.inter.broker.protocol";
                 self.find(severity, INTER_BROKER, rule, "remove one of the two");
             }
             if !self.facts.protocols.contains_key(name) {

@@ -51,7 +51,7 @@ pub(super) fn find(
     let mut served = None;
     for (exporter, obstacle) in reporter(values).into_iter().chain(agents) {
         let is_optional = exporter.origin == AGENT && !is_java;
-        let mut fix = format!("let Prometheus scrape an address that you set in {HTTP}");
+        let mut fix = format!("set {HTTP} to an address, and let Prometheus scrape it");
         let is_lost = obstacle.is_some() && !values.is_set(HTTP);
         let rule = match obstacle {
             _ if values.is_set(HTTP) || served.is_some() => {
@@ -59,8 +59,8 @@ pub(super) fn find(
             }
             Some(obstacle) => format!("is not served, since {obstacle}"),
             None if is_optional => {
-                fix = format!("only for `kraftd start`, set {HTTP} to that address");
-                "is served when kraftd runs as java".to_owned()
+                fix = format!("with `kraftd start`, set {HTTP} to that address");
+                "is served only when kraftd is started under the name java".to_owned()
             }
             None => {
                 served = Some(exporter);
@@ -108,7 +108,7 @@ fn remote_jmx(jvm: &Options, is_java: bool) -> Option<Finding> {
         key: format!("-D{JMX_PORT}"),
         origin: None,
         value: Some(port.to_owned()),
-        rule: "stays closed, because kraftd has no JMX, so monitoring that reads it gets nothing"
+        rule: "is not opened, because kraftd has no JMX, so monitoring that reads it gets nothing"
             .to_owned(),
         fix: format!("scrape /metrics at the port of the JMX exporter's agent, or at {HTTP}"),
     })
@@ -150,7 +150,7 @@ impl<'a> Agent<'a> {
         };
         let obstacle = match is_protected {
             Ok(false) => None,
-            Ok(true) => Some(format!("{} requires TLS or a login", quote(file))),
+            Ok(true) => Some(format!("{} requires TLS or authentication", quote(file))),
             Err(why) => Some(format!("{} cannot be read: {why}", quote(file))),
         };
         (exporter, obstacle)

@@ -24,7 +24,7 @@ impl Review<'_> {
         if let Some(stray) = early.iter().find(|name| !known(name)) {
             let upper = stray.to_uppercase();
             let fix = match known(&upper) {
-                true => format!("write it in capitals, as {}", quote(&upper)),
+                true => format!("write it in upper case, as {}", quote(&upper)),
                 false => "correct or remove it".to_owned(),
             };
             let rule = format!(
@@ -57,10 +57,10 @@ impl Review<'_> {
         };
         let first = quote(first);
         let rule = format!(
-            "does not contain {first}, which other controllers connect to: it opens after the \
-             ACLs are loaded, and they are loaded after a leader is elected"
+            "does not contain {first}, which other controllers connect to: that listener opens \
+             only after the ACLs are loaded, which requires an elected leader"
         );
-        let fix = format!("add {first}, or remove the key for the default");
+        let fix = format!("add {first}, or remove the config to use the default");
         self.find(severity, EARLY_START, &rule, &fix);
     }
 
@@ -107,7 +107,10 @@ impl Review<'_> {
                 "is not set, and other machines can reach {first}: every client that is accepted \
                  there may change the cluster"
             );
-            let fix = format!("set it to {STANDARD}, and {SUPER_USERS} to controllers and brokers");
+            let fix = format!(
+                "set it to {STANDARD}, and {SUPER_USERS} to the principals of the \
+                controllers and brokers"
+            );
             self.find(severity, CLASS, &rule, &fix);
         }
     }

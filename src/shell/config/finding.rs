@@ -49,11 +49,11 @@ pub enum FindingKind {
 }
 
 /// The rule of a warning about an unknown key.
-pub(super) const UNREAD: &str = "nothing reads it";
+pub(super) const UNREAD: &str = "unknown config, which kraftd ignores";
 
 /// The fixes for a key that is of no use here. Operators and charts give brokers and controllers
 /// the same settings, and a broker or its plugins may need the key.
-pub(super) const SHARED: &str = "keep it only if brokers share these settings";
+pub(super) const SHARED: &str = "keep it only if brokers share these configs";
 pub(super) const RENAME: &str = "correct the name, or keep it only if a plugin reads it";
 
 /// An error or a warning about a configuration.

@@ -51,7 +51,7 @@ pub(super) fn drop_empty_values(pairs: &mut Pairs) -> Vec<Finding> {
             origin: None,
             value,
             rule: rule.to_owned(),
-            fix: "remove that before you run Kafka 4 with this file".to_owned(),
+            fix: "correct it before you run Kafka 4 with this file".to_owned(),
         });
     }
     notes

@@ -46,7 +46,7 @@ impl Review<'_> {
         let session = self.values.number("broker.session.timeout.ms");
         if heartbeat * 2 > session {
             let rule = format!(
-                "{session} is less than two broker.heartbeat.interval.ms of {heartbeat}, so one \
+                "{session} is less than twice broker.heartbeat.interval.ms ({heartbeat}), so one \
                  late heartbeat fences a broker"
             );
             self.warn("broker.session.timeout.ms", &rule, "raise it");
@@ -95,14 +95,14 @@ impl Review<'_> {
         if let Some(dir) = values.text(METADATA_DIR)
             && (dir.is_empty() || dir.len() > BYTES_MAX)
         {
-            let rule = format!("must have 1 to {BYTES_MAX} bytes");
-            self.error(METADATA_DIR, &rule, "name a directory, or remove it");
+            let rule = format!("must be 1 to {BYTES_MAX} bytes long");
+            self.error(METADATA_DIR, &rule, "set it to a directory, or remove it");
         }
         for key in ["log.dirs", "log.dir"] {
             let dirs = values.list(key).unwrap_or_default();
             if dirs.iter().any(|dir| dir.len() > BYTES_MAX) {
                 let rule = format!("has a path of more than {BYTES_MAX} bytes");
-                self.error(key, &rule, "name a directory that exists");
+                self.error(key, &rule, "set it to an existing directory");
             }
         }
         if !values.is_set("log.dirs") && !values.is_set("log.dir") {
@@ -146,7 +146,8 @@ impl Review<'_> {
             "log.retention.hours",
         ];
         if values.milliseconds(&retention) == 0 {
-            let rule = "must not be 0, also in minutes and hours; -1 is no limit";
+            let rule = "must not be 0, nor may log.retention.minutes or log.retention.hours; -1 \
+                means no limit";
             self.error("log.retention.ms", rule, "correct the one that is set");
         }
     }

@@ -23,16 +23,16 @@ pub enum ListError {
     NoColon { entry: String },
     #[error("has \"{}\", which is none of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL", quote(.name))]
     UnknownProtocol { name: String },
-    #[error("names the listener {} twice", quote(.listener))]
+    #[error("lists the listener {} twice", quote(.listener))]
     MappedTwice { listener: String },
     #[error("has a listener without a name")]
     Unnamed,
     #[error("has \"{}\", which is not of the form name://host:port", quote(.entry))]
     Malformed { entry: String },
-    #[error("has \"{}\", whose port is no number", quote(.entry))]
+    #[error("has \"{}\", whose port is not a number", quote(.entry))]
     InvalidPort { entry: String },
     #[error(
-        "has the listener {}, which listener.security.protocol.map does not have",
+        "has the listener {}, which is not in listener.security.protocol.map",
         quote(.listener)
     )]
     Unmapped { listener: String },

@@ -273,7 +273,7 @@ fn read_values(source: Source, environment: Environment<'_>) -> (values::Values,
     values.check_required(&mut findings);
 
     for key in source.duplicates {
-        let rule = "is set more than once, the last value counts";
+        let rule = "is set more than once; the last value is used";
         let fix = "remove the other lines";
         findings.push(values.finding(Severity::Warning, &key, rule, fix));
     }

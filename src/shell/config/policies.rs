@@ -62,7 +62,7 @@ pub(crate) fn alter_config(values: &Values, findings: &mut Vec<Finding>) -> Alte
         };
         let is_text = |key: &keys::Key| !key.kind.is_number();
         if find(&rules.resources, key).is_some_and(is_text) {
-            let rule = "refers to a non-numeric key";
+            let rule = "refers to a non-numeric config";
             findings.push(values.finding(Severity::Error, name, rule, FIX));
             continue;
         }
@@ -79,7 +79,7 @@ pub(crate) fn alter_config(values: &Values, findings: &mut Vec<Finding>) -> Alte
         .filter(|key| rules.denied_keys.contains(*key))
         .collect();
     if !both.is_empty() {
-        let rule = format!("has {}, which {ALLOWED_KEYS} has, too", some(&both));
+        let rule = format!("has {}, which is also in {ALLOWED_KEYS}", some(&both));
         findings.push(values.finding(Severity::Error, DENIED_KEYS, &rule, FIX));
     }
     let has_rule = rules.allowed_keys.is_some() || !rules.denied_keys.is_empty();
@@ -87,7 +87,7 @@ pub(crate) fn alter_config(values: &Values, findings: &mut Vec<Finding>) -> Alte
         && !has_rule
         && !values.texts().any(|(key, _)| key.starts_with(RANGE_PREFIX))
     {
-        let rule = "has no effect without a rule about keys";
+        let rule = "has no effect without a policy rule for configs";
         let fix = format!("set {ALLOWED_KEYS}, {DENIED_KEYS} or {RANGE_PREFIX}KEY");
         findings.push(values.finding(Severity::Error, RESOURCES, rule, &fix));
     }
@@ -107,7 +107,7 @@ fn unknown_keys(values: &Values, rules: &AlterConfigRules, findings: &mut Vec<Fi
                 "has {}, which Kafka 4.4 does not define for these resources",
                 some(&unknown)
             );
-            let fix = format!("correct it, or name its resource in {RESOURCES}");
+            let fix = format!("correct it, or add its resource type to {RESOURCES}");
             findings.push(values.finding(Severity::Warning, name, &rule, &fix));
         }
     };
@@ -184,7 +184,7 @@ mod tests {
             (format!("{create}.max.partitions=0"), "must be from 1 to"),
             (
                 format!("{create}.max.partition=5"),
-                "kraftd has no key of this name",
+                "kraftd has no config with this name",
             ),
             (
                 format!("{create}.replication.factor.min=40000"),
@@ -192,7 +192,7 @@ mod tests {
             ),
             (
                 format!("{create}.name.pattern="),
-                "must be a text that is not empty",
+                "must be a non-empty string",
             ),
             (format!("{create}.name.pattern=("), "regular expression"),
             (format!("{alter}.allowed.keys="), "at least one entry"),
@@ -203,20 +203,20 @@ mod tests {
             ),
             (
                 format!("{alter}.resources=BROKER"),
-                "has no effect without a rule",
+                "has no effect without a policy rule",
             ),
             (
                 format!("{alter}.range.=1..2"),
-                "kraftd has no key of this name",
+                "kraftd has no config with this name",
             ),
             (format!("{alter}.range.retention.ms=2..1"), "minimum above"),
             (
                 format!("{alter}.range.cleanup.policy=1..2"),
-                "a non-numeric key",
+                "a non-numeric config",
             ),
             (
                 format!("{alter}.allowed.keys=a,segment.ms\n{alter}.denied.keys=segment.ms"),
-                "has segment.ms, which kraftd.alter.config.policy.allowed.keys has, too",
+                "has segment.ms, which is also in kraftd.alter.config.policy.allowed.keys",
             ),
         ] {
             let text = texts(&load_lines(&lines.lines().collect::<Vec<_>>()).unwrap_err());

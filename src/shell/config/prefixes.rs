@@ -59,7 +59,7 @@ fn plugin(key: &Key, value: &Value) -> Option<Problem> {
     }
     if class.contains(".oauthbearer.secured.") {
         let fix = format!("use {}", quote(&class.replace(".secured.", ".")));
-        return problem(Error, "no release since 4.0 has this class", fix);
+        return problem(Error, "this class was removed in Kafka 4.0", fix);
     }
     if class.starts_with("org.apache.kafka.") || (key.name, &**class) == keys::STRIMZI_PRINCIPALS {
         return None;
@@ -69,7 +69,7 @@ fn plugin(key: &Key, value: &Value) -> Option<Problem> {
     problem(
         Unsupported,
         rule,
-        "use a class of Kafka itself that checks as much, or keep the Java controller",
+        "use a built-in Kafka class with equivalent checks, or keep the Java controller",
     )
 }
 
@@ -94,13 +94,13 @@ impl Review<'_> {
                     self.facts.unused.push(key.name.to_owned());
                     continue;
                 }
-                let rule = format!("has no effect, no listener uses {what}");
+                let rule = format!("has no effect: no listener uses {what}");
                 problem(Warning, rule, SHARED).filter(|_| !value.to_string().is_empty())
             } else if key.reach() == Reach::MechanismOnly {
                 let mut all = self.facts.listeners.iter();
                 let listener = all.find(|it| it.protocol.has_sasl());
                 let name = listener.map(|it| self.with_mechanism(it, key));
-                let rule = "has no effect without the prefixes of a listener and a mechanism";
+                let rule = "has no effect without a listener and mechanism prefix";
                 problem(
                     Warning,
                     rule,
@@ -220,15 +220,15 @@ impl Review<'_> {
         let write_as = |name: &str| format!("write it as {LISTENER_PREFIX}{}", quote(name));
         match (it.key.reach(), it.mechanism) {
             (Reach::Node, _) => {
-                let rule = "has no effect with the prefix of a listener";
+                let rule = "has no effect with a listener prefix";
                 problem(Warning, rule, format!("set {plain}, or remove it"))
             }
             (Reach::Listener, Some(_)) => {
-                let rule = "has no effect with the prefix of a mechanism";
+                let rule = "has no effect with a mechanism prefix";
                 problem(Warning, rule, write_as(&format!("{listener}.{plain}")))
             }
             (Reach::MechanismOnly, None) if it.listener.protocol.has_sasl() => {
-                let rule = "has no effect without the prefix of a mechanism";
+                let rule = "has no effect without a mechanism prefix";
                 let name = self.with_mechanism(it.listener, it.key);
                 problem(Warning, rule, format!("write it as {name}"))
             }
@@ -255,7 +255,7 @@ impl Review<'_> {
             if !self.mechanisms(it.listener).contains(&mechanism) {
                 let mechanism = quote(&mechanism);
                 let rule = format!("has no effect: {name} does not enable {mechanism}");
-                let fix = format!("add it to {MECHANISMS}, or remove the key");
+                let fix = format!("add it to {MECHANISMS}, or remove the config");
                 return problem(Warning, rule, fix);
             }
         }

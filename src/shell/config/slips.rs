@@ -66,7 +66,7 @@ fn find_in_value(key: &Key, raw: &str) -> Option<Slip> {
         return Some(slip);
     } else if !is_expression && VARIABLE.is_match(text) {
         let fix = "write the value, or use ${env:NAME} with config.providers";
-        ("has a variable that nothing replaced", fix)
+        ("has a variable that no config provider replaced", fix)
     } else if key.kind == Kind::Password {
         return None;
     } else if is_quoted(text) || text.split([',', ';']).any(|it| is_quoted(it.trim())) {
@@ -76,16 +76,19 @@ fn find_in_value(key: &Key, raw: &str) -> Option<Slip> {
         )
     } else if let Some(mark) = [" #", "\t#", " // "].iter().find(|it| text.contains(**it)) {
         let mark = mark.trim();
-        let rule = format!("has a {mark}, and it and the text after it are part of the value");
+        let rule = format!(
+            "has a {mark}, which does not start a comment here: the rest of the \
+            line is part of the value"
+        );
         return Some((rule, "move the comment to a line of its own, after a #"));
     } else if is_path(key) && entries.iter().any(|it| it.starts_with('~')) {
         let rule = "has a ~, which is not replaced by the home directory";
-        (rule, "write the whole path")
+        (rule, "use an absolute path")
     } else if DIRECTORY_KEYS.contains(&key.name) && entries.iter().any(|it| !it.starts_with('/')) {
         let rule = "has a relative path, which depends on the working directory of each command";
-        (rule, "write the whole path")
+        (rule, "use an absolute path")
     } else if shown != raw {
-        let rule = "has characters in UTF-8, but the file is read as Latin-1, as in Java";
+        let rule = "has UTF-8 characters, but the file is read as Latin-1, as Kafka does";
         (rule, "write them as \\uXXXX")
     } else {
         return None;

@@ -64,7 +64,7 @@ impl Source {
                 Severity::Error,
                 line,
                 rule,
-                "name a readable properties file",
+                "pass a readable properties file",
             )
         };
 

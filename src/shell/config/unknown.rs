@@ -14,7 +14,7 @@ const REMOVED: [(&str, &str); 5] = [
     ("control.plane.listener.name", "KRaft has controller.listener.names instead"),
     ("delegation.token.master.key", "use delegation.token.secret.key"),
     ("eligible.leader.replicas.enable", "the feature eligible.leader.replicas.version replaced it"),
-    ("metadata.log.segment.min.bytes", "remove it, metadata.log.segment.bytes is enough"),
+    ("metadata.log.segment.min.bytes", "remove it; metadata.log.segment.bytes is sufficient"),
     ("zookeeper.metadata.migration.enable", "remove it once the migration has finished"),
 ];
 
@@ -67,14 +67,14 @@ pub(super) fn usage(name: &str) -> Usage {
         return Usage::Fine;
     }
     if let Some((_, fix)) = REMOVED.iter().find(|(removed, _)| *removed == name) {
-        return Usage::Problem(Warning, "no release since 4.0 reads it", fix);
+        return Usage::Problem(Warning, "was removed in Kafka 4.0", fix);
     }
     if is_of_plugin(name) || OF_KAFKA_3.split(' ').any(|former| former == name) {
         return Usage::Unused;
     }
     if name.starts_with("kraftd.") {
         let fix = "correct the name or remove it";
-        return Usage::Unknown(Unsupported, "kraftd has no key of this name", fix);
+        return Usage::Unknown(Unsupported, "kraftd has no config with this name", fix);
     }
     Usage::Unknown(Warning, UNREAD, RENAME)
 }

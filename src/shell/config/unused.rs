@@ -68,6 +68,6 @@ pub(super) fn note(mut names: Vec<String>) -> Option<Finding> {
         origin: None,
         value: None,
         rule: "only brokers, plugins or the Java controller need these configs".to_owned(),
-        fix: "they can stay".to_owned(),
+        fix: "no change is needed".to_owned(),
     })
 }

@@ -15,9 +15,9 @@ use super::{unknown, unused};
 const REQUIRED: [(&str, &str); 3] = [
     (
         "controller.listener.names",
-        "set controller.listener.names to the name of a listener of listeners",
+        "set controller.listener.names to the name of an entry in listeners",
     ),
-    ("node.id", "set node.id to this node's number"),
+    ("node.id", "set node.id to this node's id"),
     ("process.roles", "set process.roles=controller"),
 ];
 
@@ -61,7 +61,7 @@ impl Values {
             .or_else(|error| former.ok_or(error)?.read(text));
         match &value {
             Ok(Value::List(entries)) if entries.len() < keys::split_list(text).len() => {
-                let rule = "has an entry twice, the second one is ignored";
+                let rule = "has a duplicate entry, which is ignored";
                 let fix = "remove the duplicate";
                 findings.push(self.finding(Severity::Warning, key.name, rule, fix));
             }
@@ -102,8 +102,10 @@ impl Values {
                 key: "-----BEGIN".to_owned(),
                 origin: None,
                 value: None,
-                rule: "the lines of a PEM text are read as keys of their own".to_owned(),
-                fix: "write the text on one line, with spaces in place of its line ends".to_owned(),
+                rule: "the lines of a multi-line PEM value are read as separate properties"
+                    .to_owned(),
+                fix: "write the value on one line, with spaces in place of the line breaks"
+                    .to_owned(),
             });
         }
         findings.extend(self.confluent_server());
@@ -260,14 +262,17 @@ pub(crate) fn is_default(key: &Key, value: Option<&Value>) -> bool {
 fn plugin_fix(key: &Key) -> &'static str {
     match key.name {
         "alter.config.policy.class.name" | "create.topic.policy.class.name" => {
-            "write its rules with those properties before you remove it, or keep the Java \
+            "express its rules with those configs before you remove it, or keep the Java \
              controller; brokers do not enforce a policy"
         }
         "client.quota.callback.class" => {
             "keep the Java controller, or remove it here if it need not limit the creation and \
              deletion of partitions"
         }
-        _ => "keep the Java controller; without the class, ACLs can meet other principals",
+        _ => {
+            "keep the Java controller; without the class, clients can get principals that differ \
+            from those in the ACLs"
+        }
     }
 }
 
@@ -281,7 +286,8 @@ pub(super) fn usage(key: &Key, value: Option<&Value>) -> Usage {
         Reader::Plugins if (key.name, &*text) == keys::STRIMZI_PRINCIPALS => Usage::Fine,
         Reader::Plugins if (key.name, &*text) == keys::STRIMZI_QUOTAS => Usage::Problem(
             Severity::Note,
-            "turns controller_mutation_rate off, as in Java; its own quotas concern only brokers",
+            "turns controller_mutation_rate off, as in the Java controller; the plugin's quotas \
+             apply only to brokers",
             "set it only for brokers if that quota must apply",
         ),
         Reader::Plugins => Usage::Problem(Severity::Unsupported, key.about, plugin_fix(key)),

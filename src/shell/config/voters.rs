@@ -22,7 +22,7 @@ static HOST_PORT: LazyLock<Regex> = LazyLock::new(|| {
 pub enum AddressError {
     #[error("has \"{}\", which is not of the form id@host:port", quote(.entry))]
     MalformedVoter { entry: String },
-    #[error("has \"{}\", whose id is no 32-bit number", quote(.entry))]
+    #[error("has \"{}\", whose id is not a 32-bit integer", quote(.entry))]
     InvalidId { entry: String },
     #[error("has \"{}\", which is not of the form host:port", quote(.entry))]
     MalformedServer { entry: String },

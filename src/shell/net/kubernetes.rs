@@ -55,8 +55,8 @@ pub fn get(object: &Object) -> anyhow::Result<Data> {
     let Object { kind, name, .. } = object;
     let resource = format!("{kind:?}s").to_lowercase();
     let url = format!("{server}/api/v1/namespaces/{namespace}/{resource}/{name}");
-    let answer = send(&url)
-        .with_context(|| format!("cannot use the API server of Kubernetes at {server}"))?;
+    let answer =
+        send(&url).with_context(|| format!("cannot use the Kubernetes API server at {server}"))?;
 
     let object = format!("the {kind:?} {namespace}/{name}");
     let error = match answer.status {
@@ -84,7 +84,7 @@ fn variable(name: &str) -> Option<String> {
 /// There is no default: the token must reach no other server.
 fn server() -> anyhow::Result<String> {
     let host = variable(HOST).with_context(|| {
-        format!("{HOST} is not set, so this is no pod and the API server of Kubernetes is unknown")
+        format!("{HOST} is not set, so this is not a pod and the Kubernetes API server is unknown")
     })?;
     let port = variable("KUBERNETES_SERVICE_PORT").unwrap_or_else(|| "443".to_owned());
 
@@ -113,7 +113,7 @@ fn account_file(name: &str, other: Option<&str>) -> anyhow::Result<String> {
 
 fn own_namespace() -> anyhow::Result<String> {
     let name = variable("KUBERNETES_NAMESPACE").map_or_else(|| account_file("namespace", None), Ok);
-    let name = name.map_err(|error| anyhow!("the variable names no namespace, and {error:#}"))?;
+    let name = name.map_err(|error| anyhow!("the variable has no namespace, and {error:#}"))?;
     ensure!(
         is_name(&name),
         "the pod's namespace \"{}\" is invalid",

@@ -36,8 +36,8 @@ pub(crate) enum DecryptError {
     #[error("is not encrypted with the configured passphrase")]
     Password,
     #[error(
-        "is protected with an algorithm that kraftd lacks (it has AES, 3DES and RC2, with at most \
-         a million iterations)"
+        "is protected with an algorithm that kraftd does not support (it supports AES, 3DES and \
+         RC2, with at most a million iterations)"
     )]
     Unsupported,
 }
@@ -48,11 +48,11 @@ pub(crate) enum StoreError {
     /// Incomplete, or in a format other than its first bytes indicate.
     #[error("{}", DecryptError::Damaged)]
     Damaged,
-    #[error("has another password, or needs one")]
+    #[error("has a different password, or needs one")]
     Password,
-    #[error("has the key \"{}\" with another password", quote(.alias))]
+    #[error("has the key \"{}\" with a different password", quote(.alias))]
     KeyPassword { alias: String },
-    #[error("must be a JKS or PKCS12 store, but it is {0}")]
+    #[error("must be a JKS or PKCS12 file, but it is {0}")]
     Format(ForeignFormat),
     /// Java may read it.
     #[error("{}", DecryptError::Unsupported)]
@@ -92,9 +92,9 @@ impl fmt::Display for ForeignFormat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Empty => "an empty file",
-            Self::Jceks => "a JCEKS store",
+            Self::Jceks => "a JCEKS keystore",
             Self::Pem => "a PEM file",
-            Self::Unknown => "no key store",
+            Self::Unknown => "not a keystore",
         })
     }
 }

@@ -214,7 +214,7 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         loop {
             let next = tokio::select! {
                 biased;
-                () = &mut stopped => Err(quiet("the server stops")),
+                () = &mut stopped => Err(quiet("the server is stopping")),
                 next = self.next() => next,
             };
             let ended = match next {
@@ -253,7 +253,7 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         if resume_at > Instant::now() {
             let idle_max = limits.idle_max.unwrap_or(FOREVER);
             if timeout(idle_max, sleep_until(resume_at)).await.is_err() {
-                return Err(quiet("throttled for longer than the idle time"));
+                return Err(quiet("throttled for longer than connections.max.idle.ms"));
             }
         }
         let mut deadline = Instant::now() + limits.frame_time_max;
@@ -337,7 +337,10 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
 
     fn idle_reason(&self) -> Closing {
         match self.must_log_in() {
-            true => Closing::Garbage(format!("no login within {} s", LOGIN_TIME_MAX.as_secs())),
+            true => Closing::Garbage(format!(
+                "not authenticated within {} s",
+                LOGIN_TIME_MAX.as_secs()
+            )),
             false => quiet("idle for too long"),
         }
     }
@@ -515,11 +518,11 @@ async fn send_responses(
         match written {
             Ok(Ok(())) => {}
             Ok(Err(error)) => return Err(Closing::Quiet(error.to_string())),
-            Err(WaitError::TimedOut) => return Err(quiet("the peer does not read its responses")),
+            Err(WaitError::TimedOut) => return Err(quiet("the peer is not reading its responses")),
             Err(WaitError::Evicted) => {
                 return Err(Closing::Garbage(format!(
-                    "the peer does not read a response of {} bytes, and others need memory \
-                     (queued.max.request.bytes)",
+                    "the peer is not reading a response of {} bytes, and other connections need \
+                     memory (queued.max.request.bytes)",
                     response.bytes.len()
                 )));
             }

@@ -325,7 +325,7 @@ async fn handshake(
     let accepted = tokio::select! {
         accepted = timeout(HANDSHAKE_TIME_MAX, accept) => accepted,
         _ = stop.wait_for(|stop| *stop) => {
-            return Err(Closing::Quiet("the server stops".to_owned()));
+            return Err(Closing::Quiet("the server is stopping".to_owned()));
         }
     };
     let (stream, principal) = accepted.map_err(|_| {

@@ -136,14 +136,14 @@ impl LoginState {
             Phase::Start if matches!(key, API_VERSIONS_KEY | HANDSHAKE_KEY) => Ok(()),
             Phase::VersionsKnown if key == HANDSHAKE_KEY => Ok(()),
             Phase::Start | Phase::VersionsKnown => Err(Closing::Garbage(format!(
-                "{} before the login (this listener expects SaslHandshake)",
+                "{} before authentication (this listener expects SaslHandshake)",
                 api_table::name(key)
             ))),
             Phase::Exchange(_) => Ok(()),
             Phase::LoggedIn => {
                 let ends = self.session.as_ref().and_then(|session| session.ends);
                 if key != HANDSHAKE_KEY && ends.is_some_and(|ends| Instant::now() >= ends) {
-                    let what = "the session ended and the client did not log in again";
+                    let what = "the SASL session expired and the client did not re-authenticate";
                     return Err(Closing::Quiet(what.to_owned()));
                 }
                 Ok(())
@@ -186,7 +186,7 @@ impl LoginState {
         let before = self.session.as_ref();
         if before.is_some_and(|session| session.mechanism != exchange.mechanism) {
             self.phase = Phase::Exchange(exchange);
-            let what = "the client changed the SASL mechanism when it logged in again";
+            let what = "the client changed the SASL mechanism during re-authentication";
             return Err(Closing::Garbage(what.to_owned()));
         }
         let now = wall_clock();
@@ -204,7 +204,7 @@ impl LoginState {
                         dotted(&login.principal)
                     ),
                     reason: format!(
-                        "{} tried to log in again as {}",
+                        "{} tried to re-authenticate as {}",
                         quote(&session.principal.to_string()),
                         quote(&login.principal.to_string())
                     ),
@@ -222,7 +222,7 @@ impl LoginState {
                     )
                 }),
                 reason: format!(
-                    "login with {mechanism} failed: {}",
+                    "authentication with {mechanism} failed: {}",
                     OneLine(&reason.to_string())
                 ),
             }),
@@ -263,7 +263,7 @@ fn dotted(principal: &Principal) -> String {
 pub(crate) fn log_success(address: SocketAddr, listener: &str, state: &LoginState) {
     if let Some(session) = &state.session {
         tracing::debug!(
-            "{address} logged in on listener {listener} as {} with {}",
+            "{address} authenticated on listener {listener} as {} with {}",
             OneLine(&session.principal.to_string()),
             session.mechanism
         );

@@ -186,10 +186,7 @@ async fn run_listener(
 ) {
     const PERIOD: Duration = Duration::from_millis(100);
     if bound.security.opens_late {
-        tracing::info!(
-            "Listener {} waits for the access control entries",
-            bound.name
-        );
+        tracing::info!("Listener {} is waiting for the ACLs to load", bound.name);
         while !shared.service.core.published().is_current {
             let stopped = stop.wait_for(|stop| *stop);
             if tokio::time::timeout(PERIOD, stopped).await.is_ok() {

@@ -74,7 +74,7 @@ impl StorageFault {
         use io::ErrorKind as Kind;
         let help = match error.kind() {
             Kind::PermissionDenied => &format!(
-                "{}: give this user the permission (chown, chmod), or run kraftd as the owner.",
+                "{}: grant this user access (chown, chmod), or run kraftd as the owner.",
                 crate::config::access::explain(path)
             ),
             Kind::ReadOnlyFilesystem => "mount the file system read-write.",

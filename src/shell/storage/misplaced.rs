@@ -48,7 +48,7 @@ pub(crate) fn check<'a>(dir: impl Into<NamedPath<'a>>, own: &[&Path]) -> Result<
         ([], None) => return Ok(()),
         ([], Some(parent)) => (
             format!("{shown} lies inside the log directory {}", parent.display()),
-            "name that directory instead, or one outside it.",
+            "use that directory instead, or one outside it.",
         ),
         ([first, more @ ..], _) => (
             format!(
@@ -56,8 +56,8 @@ pub(crate) fn check<'a>(dir: impl Into<NamedPath<'a>>, own: &[&Path]) -> Result<
                 named.name_of(first).display(),
                 if more.is_empty() { "" } else { " and others" }
             ),
-            "if this node's data is there, name that directory instead, or let its files replace \
-             those of the outer one; otherwise move it out.",
+            "if this node's data is there, use that directory instead, or replace the files of the \
+             outer directory with its files; otherwise move it out.",
         ),
     };
     Err(StorageFault::new(FaultKind::Identity, dir, what).with_help(help))

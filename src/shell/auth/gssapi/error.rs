@@ -25,7 +25,7 @@ pub enum GssapiError {
     ExpectedEmptyToken,
     #[error("the server sent a token after the end of the exchange")]
     TokenAfterEnd,
-    #[error("the exchange is over")]
+    #[error("the GSSAPI exchange is already complete")]
     ExchangeOver,
 }
 

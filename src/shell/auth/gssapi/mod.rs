@@ -121,7 +121,7 @@ impl Identity {
             ("", service) | (service, "") => service,
             (own, configured) if own == configured => own,
             _ => {
-                let rule = format!("has another serviceName than {SERVICE}");
+                let rule = format!("has a serviceName that differs from {SERVICE}");
                 return Err(refuse(&rule, "remove the option serviceName"));
             }
         };

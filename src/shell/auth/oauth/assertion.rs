@@ -38,7 +38,7 @@ pub struct AssertionError {
 enum FileProblem {
     #[error("{0:#}")]
     Unreadable(anyhow::Error),
-    #[error("is no JWT: {0}")]
+    #[error("is not a JWT: {0}")]
     NotJwt(TokenError),
     #[error("has no private key in PKCS#8 PEM form")]
     NoKey,

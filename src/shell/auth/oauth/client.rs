@@ -204,7 +204,7 @@ fn read_own(report: &mut Report<'_>, options: &BTreeMap<String, String>) -> Opti
         Ok(token) => Some(Origin::UnsecuredIssuer(UnsecuredIssuer(token))),
         Err(error) => {
             let peers = report.scope.peers();
-            let rule = format!("yields no token for logins at {peers}: {error}");
+            let rule = format!("yields no token for authenticating to {peers}: {error}");
             let fix = format!("correct the options, or set {HANDLER} to {HANDLER_ENDPOINT}");
             report.add_hidden(Severity::Unsupported, JAAS, &rule, &fix);
             None

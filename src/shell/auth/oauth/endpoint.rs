@@ -87,7 +87,7 @@ pub(super) fn check_allowed(
         && !list.split(',').any(|it| it.trim() == entry)
     {
         let rule = format!("is not in -D{property}");
-        let fix = "add it there, letter for letter";
+        let fix = "add the exact URL to that JVM option";
         report.add_hidden(Severity::Error, key, &rule, fix);
     }
 }
@@ -110,8 +110,8 @@ impl Endpoint {
             report.add_hidden(Severity::Warning, key, rule, "use https");
         }
         if let Err(error) = Proxies::new(jvm).select(url.is_tls, &url.host) {
-            let fix = "name an HTTP proxy in -Dhttps.proxyHost or -Dhttp.proxyHost, or add the \
-                       host to -Dhttp.nonProxyHosts";
+            let fix = "set an HTTP proxy in -Dhttps.proxyHost or -Dhttp.proxyHost, or add the host \
+                       to -Dhttp.nonProxyHosts";
             report.add_hidden(Severity::Unsupported, key, &error.to_string(), fix);
         }
         Some(endpoint)

@@ -25,7 +25,7 @@ pub enum TokenError {
     UnexpectedAlgorithm,
     #[error("the token has a signature")]
     UnexpectedSignature,
-    #[error("the key set has no suitable key for the token")]
+    #[error("the JWKS has no matching key for the token")]
     UnknownKey,
     #[error("the token's key {0}")]
     UnusableKey(JwkError),
@@ -44,7 +44,7 @@ pub enum TokenError {
     NotYetValid,
     #[error("the token was issued in the future; check the clocks")]
     IssuedInFuture,
-    #[error("the token names no issuer")]
+    #[error("the token has no issuer")]
     NoIssuer,
     #[error("the token is from the issuer '{}', not from '{}'", quote(.issuer), quote(.expected))]
     WrongIssuer { issuer: String, expected: String },
@@ -84,13 +84,13 @@ pub enum ClaimProblem {
     Missing,
     #[error("is missing or blank")]
     Blank,
-    #[error("is not a text")]
+    #[error("is not a string")]
     NotText,
     #[error("is not a number")]
     NotNumber,
-    #[error("is neither a text nor a list")]
+    #[error("is neither a string nor a list")]
     NotTextOrList,
-    #[error("contains a value that is not a text")]
+    #[error("contains a value that is not a string")]
     ElementNotText,
     #[error("is out of range")]
     OutOfRange,
@@ -99,13 +99,13 @@ pub enum ClaimProblem {
 /// Why a key set (JWKS) is unusable.
 #[derive(Debug, Error)]
 pub enum KeySetError {
-    #[error("the key set is not JSON: {cause}")]
+    #[error("the JWKS is not JSON: {cause}")]
     NotJson { cause: serde_json::Error },
-    #[error("the key set has no list 'keys'")]
+    #[error("the JWKS has no list 'keys'")]
     NoKeyList,
-    #[error("the key set has no key that can check signatures")]
+    #[error("the JWKS has no key that can verify signatures")]
     Empty,
-    #[error("the key set has no key that can check signatures; the first {first}")]
+    #[error("the JWKS has no key that can verify signatures; the first key {first}")]
     NoUsableKey { first: JwkError },
 }
 

@@ -132,7 +132,7 @@ impl Validator {
 }
 
 fn read_unsecured(report: &mut Report<'_>, jaas: &Entry) -> Option<Rules> {
-    let rule = "accepts tokens without a signature, so every client can log in as any user";
+    let rule = "accepts tokens without a signature, so every client can authenticate as any user";
     let fix = format!("set it to {HANDLER_SIGNED}");
     report.add_shown(Severity::Warning, HANDLER, rule, &fix);
     match unsecured::Rules::new(&jaas.options) {

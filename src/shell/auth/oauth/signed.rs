@@ -173,7 +173,7 @@ pub(super) fn claim_name(report: &mut Report<'_>, key: &str) -> String {
             Severity::Error,
             key,
             "must not be blank",
-            "name a claim, or remove it",
+            "set it to a claim name, or remove it",
         );
         String::new()
     })

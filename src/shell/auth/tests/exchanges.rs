@@ -146,20 +146,20 @@ fn listener_rejected_when_no_client_can_log_in() {
             &[(ENABLED, "")][..],
             Unsupported,
             ENABLED,
-            "no client can log in",
+            "no client can authenticate",
         ),
         (
             &[(ENABLED, "plain")],
             Unsupported,
             ENABLED,
-            "not a mechanism of Kafka",
+            "not a SASL mechanism",
         ),
         (&[(ENABLED, "PLAIN")], Error, JAAS, "needs a JAAS entry"),
         (
             &[(ENABLED, "PLAIN"), ("sasl.jaas.config", &plain)],
             Error,
             JAAS,
-            "is not read for it",
+            "does not apply to this mechanism",
         ),
         (
             &[(ENABLED, "PLAIN"), (JAAS, "Tea")],
@@ -177,13 +177,13 @@ fn listener_rejected_when_no_client_can_log_in() {
             &[(ENABLED, "PLAIN"), (JAAS, "Tea required;")],
             Unsupported,
             JAAS,
-            "another login module",
+            "different login module",
         ),
         (
             &[(ENABLED, "PLAIN"), (JAAS, &format!("{PLAIN};"))],
             Unsupported,
             JAAS,
-            "names no user",
+            "defines no user",
         ),
         (
             &[(ENABLED, "PLAIN"), (JAAS, &plain), (&handler, "x.Y")],
@@ -217,7 +217,7 @@ fn client_login_rejected_without_credentials() {
             &[(MECHANISM, "x")][..],
             Unsupported,
             MECHANISM,
-            "not a mechanism",
+            "not a SASL mechanism",
         ),
         (&[scram], Error, JAAS, "needs a JAAS entry"),
         (

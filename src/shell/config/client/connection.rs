@@ -124,11 +124,11 @@ pub(super) fn timeout(pairs: &Pairs, key: &str) -> Result<Option<Duration>, Find
     match entry.text.trim().parse() {
         Ok(ms @ 1..=0x7fff_ffff) => Ok(Some(Duration::from_millis(ms))),
         _ => {
-            let fix = format!("write milliseconds from 1 to {}", i32::MAX);
+            let fix = format!("use a number of milliseconds from 1 to {}", i32::MAX);
             Err(invalid(
                 key,
                 Some(&entry.text),
-                "is not a time".into(),
+                "is not a valid duration".into(),
                 &fix,
             ))
         }

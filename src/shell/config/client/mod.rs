@@ -66,7 +66,7 @@ pub enum ClientConfigError {
     #[error("no controller is known: pass --bootstrap-controller, or set {QUORUM_SERVERS}")]
     NoController,
     #[error(
-        "no controller is known ({BOOTSTRAP_SERVERS} names brokers): pass --bootstrap-controller, \
+        "no controller is known ({BOOTSTRAP_SERVERS} lists brokers): pass --bootstrap-controller, \
          or set {BOOTSTRAP_CONTROLLERS}"
     )]
     OnlyBrokers,
@@ -74,7 +74,7 @@ pub enum ClientConfigError {
     NoBroker,
     #[error("--override {} has no effect on an observer: remove it", quote(.key))]
     UselessOverride { key: String },
-    #[error("is the file of a node")]
+    #[error("is a node's server.properties, not a client config")]
     FileOfNode,
 }
 

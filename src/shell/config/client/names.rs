@@ -27,7 +27,7 @@ impl fmt::Display for ConfigPlace {
         match self {
             Self::CommandConfig => f.write_str("--command-config"),
             Self::SharedCommandConfig => f.write_str(
-                "a new --command-config, and pass the present file, which the brokers accept, as \
+                "a new --command-config, and pass the current file, which the brokers accept, as \
                  --broker-config",
             ),
             Self::BrokerConfig => f.write_str("--broker-config"),

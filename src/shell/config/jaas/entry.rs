@@ -29,7 +29,7 @@ impl fmt::Debug for Entry {
 /// The rule that an entry breaks. It has no part of the text, which may be a password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EntryError {
-    #[error("names no login module")]
+    #[error("has no login module")]
     Empty,
     #[error("contains {count} login modules, should be 1")]
     SeveralModules { count: usize },
@@ -202,8 +202,8 @@ mod tests {
             ("M other;", "needs one of these words"),
             (";", "does not start with the class"),
             ("\"\" required;", "does not start with the class"),
-            ("   ", "names no login module"),
-            ("/x", "names no login module"),
+            ("   ", "has no login module"),
+            ("/x", "has no login module"),
         ] {
             let error = parse(text).unwrap_err().to_string();
             assert!(error.contains(rule), "{text}: {error}");

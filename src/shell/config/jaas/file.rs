@@ -53,14 +53,14 @@ pub enum SectionError {
     Entry(#[from] EntryError),
     #[error(
         "needs an option KEY=\"VALUE\", or the ';' after the last option; values, and names with \
-         signs, need double quotes"
+         special characters, need double quotes"
     )]
     InvalidOption,
     #[error("has a ${{NAME}} in a value, but no option -DNAME=VALUE defines it")]
     UndefinedProperty,
     #[error("needs ';' after the '}}' of a section")]
     Unterminated,
-    #[error("ends a second section of the same name")]
+    #[error("ends a section whose name is already used")]
     Duplicate,
 }
 

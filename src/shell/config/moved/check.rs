@@ -71,7 +71,8 @@ fn missing_files(derived: &Derived<'_>) -> Vec<Finding> {
         origin: None,
         key: key.to_owned(),
         value: Some(path.to_owned()),
-        rule: "is a controller's file, and does not exist".to_owned(),
+        rule:
+            "is a path from the controller's config, and does not exist on this machine".to_owned(),
         fix: "copy it to the broker's machine".to_owned(),
     }))
 }

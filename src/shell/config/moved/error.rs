@@ -11,20 +11,23 @@ use super::names::{ADVERTISED, CONTROLLER_NAMES, HTTP, LISTENERS, ROLES};
 #[derive(Debug, thiserror::Error)]
 pub enum MoveError {
     #[error(
-        "{} has no plain node.id and {ROLES}: name a node's server.properties, and write both \
+        "{} has no literal node.id and {ROLES}: pass a node's server.properties, and write both \
          values into it if they come from elsewhere",
         path.display()
     )]
     UnknownNode { path: PathBuf },
     #[error(
-        "{} does not show its listeners: write {CONTROLLER_NAMES}, {LISTENERS} and {ADVERTISED} \
+        "{} does not define its listeners: write {CONTROLLER_NAMES}, {LISTENERS} and {ADVERTISED} \
          into it as the node uses them, with each entry as NAME://host:port",
         path.display()
     )]
     UnknownListeners { path: PathBuf },
-    #[error("no file has the controller role: also name the files of the old voters with --config")]
+    #[error(
+        "no config has the controller role: also pass the server.properties of the old voters with \
+         --config"
+    )]
     NoController,
-    #[error("--override names node {id}, which is no new voter")]
+    #[error("--override names node {id}, which is not one of the new voters")]
     OverrideForNonVoter { id: NodeId },
     #[error(
         "node {id} is a broker, and must keep its directories: remove that --override. A kraftd \
@@ -46,8 +49,8 @@ pub enum MoveError {
         conflicts: Vec<RoleConflict>,
     },
     #[error(
-        "on {host}, nodes {voter} and {other} would share the directory {}: name another one with \
-         --override {voter}:log.dirs=PATH",
+        "on {host}, nodes {voter} and {other} would share the directory {}: choose another one \
+         with --override {voter}:log.dirs=PATH",
         dir.display()
     )]
     SharedDirectory {
@@ -86,7 +89,7 @@ impl fmt::Display for RoleConflict {
             self.of_broker, self.of_controller
         )?;
         if self.affects_retention {
-            f.write_str("; any other choice than the broker's can delete its messages")?;
+            f.write_str("; any value other than the broker's can delete its messages")?;
         }
         Ok(())
     }
@@ -99,9 +102,9 @@ pub enum OverrideError {
     MalformedKey,
     #[error("write KEY=VALUE or ID:KEY=VALUE, as in 11:log.dirs=/data")]
     MissingValue,
-    #[error("--voters decides this key")]
+    #[error("this config is derived from --voters")]
     SetByVoters,
-    #[error("a move keeps the names of the listeners")]
+    #[error("`kraftd move` cannot change listener names")]
     ListenerNames,
     #[error("use log.dirs")]
     SingularLogDir,

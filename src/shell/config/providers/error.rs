@@ -13,7 +13,7 @@ use crate::config::properties::{FILE_BYTES_MAX, Malformed, ReadError};
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SetupError {
     #[error(
-        "kraftd knows Kafka's EnvVarConfigProvider, FileConfigProvider and \
+        "kraftd supports Kafka's EnvVarConfigProvider, FileConfigProvider and \
          DirectoryConfigProvider, and Strimzi's providers for Kubernetes; other classes are Java \
          plugins"
     )]
@@ -31,7 +31,7 @@ pub(super) enum SetupError {
 pub(super) enum ResolveError {
     #[error("is longer than {FILE_BYTES_MAX} bytes with its variables replaced")]
     TooLong,
-    #[error("an environment variable has no path, found \"{}\"", quote(.path))]
+    #[error("EnvVarConfigProvider takes no path, but the variable has \"{}\"", quote(.path))]
     UnexpectedPath { path: String },
     #[error("cannot read properties from {}: {cause}", shown(.path))]
     UnreadableProperties { path: PathBuf, cause: ReadError },

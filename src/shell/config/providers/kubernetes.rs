@@ -54,7 +54,7 @@ pub fn use_client(client: Client) {
 pub(super) fn get(object: &Object) -> anyhow::Result<Data> {
     let client = CLIENT
         .get()
-        .context("this program has no client for Kubernetes")?;
+        .context("this program has no Kubernetes client")?;
     client(object)
 }
 

@@ -96,7 +96,7 @@ pub(crate) fn resolve(pairs: &mut Pairs, environment: Environment<'_>) -> Vec<Fi
                     origin: None,
                     value: shown_value(key, &entry.written),
                     rule: error.to_string(),
-                    fix: "correct the variable or what it reads".to_owned(),
+                    fix: "correct the variable, or the source that it refers to".to_owned(),
                 };
                 // Several configs often read the same file or object: print its error only once.
                 if printed_rules.insert(finding.rule.clone()) {
@@ -158,13 +158,10 @@ fn configured<'a>(
                 origin: None,
                 value: Some(names.to_owned()),
                 rule: format!(
-                    "\"{}\" has no class, its variables stay as they are",
+                    "\"{}\" has no class, so its variables are not replaced",
                     quote(name)
                 ),
-                fix: format!(
-                    "set {}, and leave no blanks between names",
-                    quote(&class_key)
-                ),
+                fix: format!("set {}, and put no spaces between names", quote(&class_key)),
             });
             continue;
         };
@@ -191,16 +188,16 @@ fn serves_only_brokers(provider: &str, pairs: &Pairs) -> bool {
 /// Reports the error at the config of the provider that caused it.
 fn setup_finding(provider: &str, error: &SetupError, pairs: &Pairs) -> Finding {
     let (severity, suffix, fix) = match error {
-        SetupError::UnknownClass => (Severity::Unsupported, "class", "use one of these"),
+        SetupError::UnknownClass => (Severity::Unsupported, "class", "use one of these providers"),
         SetupError::InvalidAllowlist(_) => (
             Severity::Error,
             "param.allowlist.pattern",
-            "correct the expression",
+            "correct the regular expression",
         ),
         SetupError::RelativeAllowedPath { .. } | SetupError::InaccessibleAllowedPath { .. } => (
             Severity::Error,
             "param.allowed.paths",
-            "name absolute paths that exist",
+            "use existing absolute paths",
         ),
     };
 
@@ -295,7 +292,7 @@ fn replace(
             ));
         } else {
             replaced.push_str(all.as_str());
-            left.push((all.as_str().to_owned(), "the text stays as it is"));
+            left.push((all.as_str().to_owned(), "so it is not replaced"));
         }
         if replaced.len() as u64 > FILE_BYTES_MAX {
             return Err(ResolveError::TooLong);

@@ -90,10 +90,10 @@ fn all_findings_of_a_file_are_reported_at_once() {
     for part in [
         "num.partitions=0: must be from 1 to 2147483647; correct it, or remove it for the default",
         "delete.topic.enable=maybe: must be true or false; correct it",
-        "authorizer.class.name=x: authorizers are Java plugins, kraftd has only the one of Kafka",
-        "controller.quorum.voters=2@localhost:9093: must have this controller's node.id 1; \
+        "authorizer.class.name=x: authorizers are Java plugins; kraftd supports only Kafka's",
+        "controller.quorum.voters=2@localhost:9093: must contain this controller's node.id 1; \
          add 1@host:port, or correct node.id",
-        "no.such.key: nothing reads it; correct the name, or keep it only if a plugin",
+        "no.such.key: unknown config, which kraftd ignores; correct the name, or keep it only",
     ] {
         assert!(text.contains(part), "{part} is not in\n{text}");
     }
@@ -223,8 +223,11 @@ fn lines_of_a_private_key_are_not_shown() {
     ]);
     let text = texts(&warnings.unwrap().warnings);
     assert!(!text.contains("hush"), "{text}");
-    assert!(text.contains("-----BEGIN: the lines of a PEM text are read as keys"));
-    assert!(text.contains("no.such.key: nothing reads it"), "{text}");
+    assert!(text.contains("-----BEGIN: the lines of a multi-line PEM value are read as"));
+    assert!(
+        text.contains("no.such.key: unknown config, which kraftd ignores"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -416,7 +419,7 @@ fn file_of_a_broker_has_one_finding() {
         let pairs = [own, ("broker.rack", "a")].map(|(key, text)| (key.into(), text.into()));
         let findings = of_texts(pairs.into()).unwrap_err();
         assert_eq!(findings.len(), 1, "{findings:?}");
-        assert!(findings[0].rule.contains("this is the file of a broker"));
+        assert!(findings[0].rule.contains("this is the config of a broker"));
     }
 }
 

@@ -84,7 +84,7 @@ fn key_without_effect_is_reported_with_the_right_name() {
         ),
         (
             "listener.name.controller.ssl.client.aut=required",
-            "nothing reads it",
+            "unknown config",
         ),
         (
             "listener.name.controller.PLAIN.sasl.jaas.config=a",
@@ -146,7 +146,7 @@ fn key_of_an_unused_protocol_is_warned_of() {
         let text = found(protocol, &[&format!("{C}{line}")]).unwrap();
         assert!(text.contains(words), "{text}");
         let text = found(protocol, &[line]).unwrap();
-        assert!(text.contains("has no effect, no listener uses"), "{text}");
+        assert!(text.contains("has no effect: no listener uses"), "{text}");
     }
     assert_eq!(
         found("SSL", &["sasl.enabled.mechanisms=PLAIN"]),

@@ -49,7 +49,7 @@ pub fn load_keys(scope: &Scope, validator: &Validator) -> Vec<Finding> {
             key: quote(&scope.name_of(URL)),
             value: Some(quote(&source.endpoint.to_string())),
             rule: format!("yields no keys to validate tokens: {error:#}"),
-            fix: "name a readable file with a key set (JWKS)".to_owned(),
+            fix: "point it to a readable JWKS file".to_owned(),
         }],
     }
 }
@@ -152,7 +152,7 @@ fn accept(source: &KeySource, keys: anyhow::Result<KeySet>, failures: &mut Failu
             }
 
             let consequence = if source.keys.load().is_empty() {
-                "no client can log in with OAUTHBEARER until this works"
+                "no client can authenticate with OAUTHBEARER until this works"
             } else {
                 "the old keys stay in use"
             };

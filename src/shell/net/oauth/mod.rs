@@ -28,7 +28,7 @@ fn check_trust(scope: &Scope, url: &HttpUrl, trust: &Trust) -> Vec<Finding> {
         value: Some("[hidden]".to_owned()),
         rule: format!("has invalid options for TLS: {reason}"),
         fix: "correct its options that start with 'ssl.', or -Djavax.net.ssl.trustStore, which \
-              applies if they name no trust store"
+              applies if they set no truststore"
             .to_owned(),
     });
     Vec::from_iter(refusal)

@@ -54,8 +54,11 @@ pub fn load_token(scope: &Scope, tokens: &TokenSource) -> Vec<Finding> {
         origin: None,
         key: quote(&scope.name_of(key)),
         value: Some(value),
-        rule: format!("yields no token for logins at {}: {error:#}", scope.peers()),
-        fix: "name a readable file with a valid token (JWT)".to_owned(),
+        rule: format!(
+            "yields no token for authenticating to {}: {error:#}",
+            scope.peers()
+        ),
+        fix: "point it to a readable file with a valid token (JWT)".to_owned(),
     });
     Vec::from_iter(refusal)
 }

@@ -13,11 +13,11 @@ pub(super) fn check(scope: &Scope, old: &Loaded, new: &Loaded) -> Result<(), Pro
     const STORE: &str = "ssl.keystore.location";
     let (before, after) = (&old.entries, &new.entries);
     if before.is_empty() != after.is_empty() {
-        let rule = "must not be added or removed while kraftd runs";
+        let rule = "must not be added or removed while kraftd is running";
         return Err(Problem::error(STORE, rule, "restart kraftd"));
     }
     if new.has_trust_store && !old.has_trust_store {
-        let rule = "must not be added while kraftd runs";
+        let rule = "must not be added while kraftd is running";
         return Err(Problem::error(
             "ssl.truststore.location",
             rule,

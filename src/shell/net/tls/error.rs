@@ -21,7 +21,7 @@ impl fmt::Display for TlsConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.findings.iter().find(|finding| finding.refuses()) {
             Some(finding) => finding.fmt(f),
-            None => f.write_str("TLS settings cannot be used"),
+            None => f.write_str("the TLS configs are invalid"),
         }
     }
 }
@@ -49,7 +49,7 @@ pub enum AcceptError {
     #[error("{cause}")]
     ClientCertificate { cause: CertificateError },
     #[error(
-        "No rule of ssl.principal.mapping.rules fits the client's certificate \"{}\"",
+        "No rule of ssl.principal.mapping.rules matches the client's certificate \"{}\"",
         quote(.subject)
     )]
     NoMappingRule { subject: String },

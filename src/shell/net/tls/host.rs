@@ -61,7 +61,7 @@ impl fmt::Display for HostMismatch {
         write!(f, "is not for the host \"{}\" ", quote(&self.host))?;
         match &self.invalid_name {
             Some(name) => write!(f, "(subjectAltName has the invalid name {})", quote(name)),
-            None if self.names.is_empty() => f.write_str("(names: none of this kind)"),
+            None if self.names.is_empty() => f.write_str("(it has no names of this type)"),
             None => write!(f, "(names: {})", quote(&self.names.join(", "))),
         }
     }

@@ -68,7 +68,7 @@ fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {
         return None;
     }
     let unusable = |error: rustls::Error| {
-        let rule = format!("has no version that fits the cipher suites: {error}");
+        let rule = format!("has no version that is compatible with the cipher suites: {error}");
         Problem::dead(
             "ssl.enabled.protocols",
             rule,
@@ -132,11 +132,11 @@ fn own_keys(
     let content = report.take(content)?;
     let at = keys_setting(Some(source));
     if content.keys.is_empty() {
-        let rule = "is a store without a private key";
+        let rule = "is a keystore without a private key";
         report.add(Problem::dead(
             at,
             rule,
-            "use the store with the key, not the trust store",
+            "use the keystore that contains the private key, not the truststore",
         ));
         return None;
     }
@@ -161,7 +161,7 @@ fn own_keys(
             true => Problem::dead,
             false => Problem::warning,
         };
-        let fix = "keep one private key with a valid certificate in the store".to_owned();
+        let fix = "keep one private key with a valid certificate in the keystore".to_owned();
         report.add(problem(at, rule, fix));
     }
     warn_of_dates(report, at, &keys);
@@ -228,7 +228,7 @@ fn trust(report: &mut Report<'_>, settings: &Settings, usage: Usage) -> Option<T
     };
     if is_public && settings.client_auth != ClientAuth::None {
         let rule = "is not set, so clients with a certificate of any public CA are accepted";
-        let fix = "set it to a store with the CA of your clients";
+        let fix = "set it to a truststore with the CA of your clients";
         report.add(Problem::warning("ssl.truststore.location", rule, fix));
     }
     let trust = Trust::new(&certificates, algorithms, settings.is_strict);
@@ -243,7 +243,7 @@ fn trust(report: &mut Report<'_>, settings: &Settings, usage: Usage) -> Option<T
     }
     if trust.subjects().is_empty() && !trust.is_empty() && settings.client_auth != ClientAuth::None
     {
-        let rule = "has too many subjects to name them to clients, so a client with several \
+        let rule = "has too many subjects to list in the TLS handshake, so a client with several \
                     certificates may send one that is not trusted";
         let fix = "give such a client one certificate, or trust CAs instead of single clients";
         report.add(Problem {

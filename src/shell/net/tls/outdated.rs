@@ -23,7 +23,7 @@ pub(super) fn reason(certificate: &Certificate<'_>, is_server: bool) -> Option<&
     let has_names = !certificate.extensions.names.is_empty();
     match () {
         () if certificate.version < 3 => Some("has X.509 version 1"),
-        () if certificate.extensions.is_ca => Some("is the certificate of a CA"),
+        () if certificate.extensions.is_ca => Some("is a CA certificate"),
         () if is_server && !has_names => Some("names its host only in the CN"),
         () => None,
     }
@@ -51,9 +51,9 @@ pub(super) fn check_strictly<'a>(
     verdict.map_err(|error| {
         let why = match error {
             Error::UnsupportedCertVersion => "is of X.509 version 1".to_owned(),
-            Error::CaUsedAsEndEntity => "is the certificate of a CA".to_owned(),
+            Error::CaUsedAsEndEntity => "is a CA certificate".to_owned(),
             Error::RequiredEkuNotFoundContext(_) => {
-                "has a chain in which an extendedKeyUsage does not name this purpose".to_owned()
+                "has a chain in which an extendedKeyUsage does not include this purpose".to_owned()
             }
             other => format!("breaks a rule for public certificates ({other:?})"),
         };

@@ -34,7 +34,7 @@ pub(super) enum KeyEntryError {
     NoPublicKey,
     #[error("is damaged")]
     InvalidPublicKey,
-    #[error("does not fit its certificate")]
+    #[error("does not match its certificate")]
     CertificateMismatch,
 }
 

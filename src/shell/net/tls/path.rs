@@ -16,7 +16,7 @@ const ANY_PURPOSE: &str = "2.5.29.37.0";
 /// Old purposes of Microsoft and Netscape that stand for serverAuth.
 const GATED: [&str; 2] = ["1.3.6.1.4.1.311.10.3.3", "2.16.840.1.113730.4.1"];
 
-const NO_CA: &str = "is no CA with keyCertSign, and must not sign others";
+const NO_CA: &str = "is not a CA with keyCertSign, so it must not sign certificates";
 
 /// Checks everything but the anchor and the purpose. `host` is the one that the peer must be.
 pub(super) fn check(
@@ -48,7 +48,7 @@ pub(super) fn check_anchor(
         return rejected(NO_CA);
     }
     if path.last().is_some_and(|it| !it.names_issuer(anchor)) {
-        return rejected("has another key id or serial number than authorityKeyIdentifier names");
+        return rejected("has a key id or serial number that differs from authorityKeyIdentifier");
     }
     constraints::check(anchor, path, true, host)
 }

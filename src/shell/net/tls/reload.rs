@@ -178,7 +178,7 @@ fn check_dates(
         };
         let subject = quote(&key.subject);
         let rule = format!("has the certificate of \"{subject}\", which {when}");
-        let fix = "store a certificate that is valid now";
+        let fix = "use a certificate that is currently valid";
         return Err(Problem::error("ssl.keystore.location", rule, fix));
     }
     Ok(())

@@ -84,9 +84,12 @@ impl Rule {
         let replacement =
             Replacement::of_principal(replacement, &compiled.part).ok_or_else(|| {
                 let rule = format!("has the replacement \"{}\"", quote(replacement));
-                let rule =
-                    format!("{rule}, where a $ does not stand before a group of the pattern");
-                Problem::dead(KEY, rule, "name a group that the pattern has, or write \\$")
+                let rule = format!("{rule}, in which a $ does not refer to a group of the pattern");
+                Problem::dead(
+                    KEY,
+                    rule,
+                    "refer to a group that the pattern has, or write \\$",
+                )
             })?;
         Ok(Some(Self::Replace {
             pattern: compiled,

@@ -13,7 +13,7 @@ use crate::config::report::Problem;
 use crate::pki::Certificate;
 
 const REPLACE: &str = "replace such certificates of all controllers, brokers and tools before you \
-                       switch to kraftd, even if Java accepts them";
+                       switch to kraftd, even if the JVM accepts them";
 
 /// The test of the listener that other controllers connect to.
 #[derive(Clone, Debug)]
@@ -73,8 +73,8 @@ impl SelfTest {
 
 fn problem(loaded: &Loaded, key: &OwnKey, role: Role, why: &str, fix: &str) -> Problem {
     let rule = format!(
-        "has the certificate of \"{}\", which {why}, so controllers with these settings reject \
-         this node as a {}",
+        "has the certificate of \"{}\", which {why}, so controllers with these configs reject this \
+         node as a {}",
         quote(&key.subject),
         words::peer(role)
     );
@@ -92,7 +92,7 @@ fn check_chain(
         return Ok(());
     };
     let fix = "use a valid certificate for serverAuth and clientAuth with its whole chain, and add \
-               its CA to the trust stores first";
+               its CA to the truststores first";
     let verdict = loaded.trust.judge(own, others, now, role, host).map(drop);
     verdict.map_err(|rejection| match rejection.is_stricter {
         true => Problem {
@@ -121,7 +121,7 @@ fn check_principal(loaded: &Loaded, key: &OwnKey) -> Result<(), Problem> {
     if both.is_none_or(|(principals, it)| principals.map(&it.subject).is_some()) {
         return Ok(());
     }
-    let why = "fits no rule of ssl.principal.mapping.rules";
+    let why = "matches no rule of ssl.principal.mapping.rules";
     let fix = "add a rule, or DEFAULT at the end";
     Err(problem(loaded, key, Role::Client, why, fix))
 }

@@ -118,11 +118,11 @@ fn check_type(key: &'static str, kind: &str) -> Result<(), Problem> {
             Ok(())
         }
         kind if kind.eq_ignore_ascii_case("PEM") => {
-            Err(Problem::error(key, "must be in capitals", "write PEM"))
+            Err(Problem::error(key, "must be in upper case", "write PEM"))
         }
         _ => {
             let rule = "must be JKS, PKCS12 or PEM";
-            let fix = "convert the store with: keytool -importkeystore -deststoretype PKCS12";
+            let fix = "convert the file with: keytool -importkeystore -deststoretype PKCS12";
             Err(Problem::dead(key, rule, fix))
         }
     }
@@ -141,7 +141,7 @@ fn key_source(report: &Report<'_>, usage: Usage) -> Result<Option<Source>, Probl
     let (path, password) = (scope.text(PATH), scope.secret(PASSWORD));
     let (key, chain) = (scope.secret(KEY), scope.secret(CHAIN));
     if is_pem && password.is_some() {
-        let rule = "must not be set for a PEM key store";
+        let rule = "must not be set for a PEM keystore";
         let fix = "remove it; the password of an encrypted key is ssl.key.password";
         return Err(Problem::error(PASSWORD, rule, fix));
     }
@@ -173,15 +173,15 @@ fn key_source(report: &Report<'_>, usage: Usage) -> Result<Option<Source>, Probl
                 password,
             })),
             None => {
-                let rule = "is needed to open the key store";
-                let fix = "set it, or set ssl.keystore.type=PEM if the store is a PEM file";
+                let rule = "is needed to open the keystore";
+                let fix = "set it, or set ssl.keystore.type=PEM if the keystore is a PEM file";
                 Err(Problem::error(PASSWORD, rule, fix))
             }
         },
         (None, None, None) if usage == Usage::Client && password.is_none() => Ok(None),
         (None, None, None) => {
             let rule = "is not set, and a TLS listener needs a private key and its certificate";
-            let fix = "set it to a key store (JKS, PKCS12, or PEM with ssl.keystore.type=PEM)";
+            let fix = "set it to a keystore (JKS, PKCS12, or PEM with ssl.keystore.type=PEM)";
             Err(match password {
                 Some(_) => Problem::error(PATH, rule, fix),
                 None => Problem::dead(PATH, rule, fix),
@@ -202,7 +202,7 @@ fn trust_source(report: &Report<'_>) -> Result<Option<Source>, Problem> {
     let (path, password) = (scope.text(PATH), scope.secret(PASSWORD));
     let certificates = scope.secret(CERTIFICATES);
     if is_pem && password.is_some() {
-        let rule = "must not be set for a PEM trust store";
+        let rule = "must not be set for a PEM truststore";
         return Err(Problem::error(PASSWORD, rule, "remove it"));
     }
     match (path, certificates) {

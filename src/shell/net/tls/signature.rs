@@ -6,7 +6,7 @@ use rustls::pki_types::{AlgorithmIdentifier, alg_id};
 use super::words::{Cause, Rejection};
 use crate::pki::{Algorithm, Certificate, KeyType, Pss, PublicKey};
 
-const WRONG: &str = "is not signed by the CA of that name: the signature does not fit";
+const WRONG: &str = "is not signed by the CA of that name: the signature does not match";
 
 /// Names for messages.
 const NAMES: [(&str, &str); 16] = [

@@ -31,8 +31,7 @@ const TRUST_STORE: Names = Names {
     certificates: "ssl.truststore.certificates",
 };
 
-pub(super) const NOTHING_TRUSTED: &str =
-    "is a store without a certificate that is marked as trusted";
+pub(super) const NOTHING_TRUSTED: &str = "is a truststore without a trusted certificate entry";
 
 pub(super) const IMPORT: &str =
     "import the CA with: keytool -importcert -alias ca -file CA.pem -keystore STORE";
@@ -127,7 +126,7 @@ pub(super) fn check_revocation(options: &jvm::Options) -> Option<Problem> {
         .property(PROPERTY)
         .filter(|it| it.eq_ignore_ascii_case("true"))?;
     let rule = format!("kraftd would accept revoked certificates, although -D{PROPERTY} is true");
-    let fix = "keep Java, or remove that option";
+    let fix = "keep the Java controller, or remove that option";
     Some(Problem::dead(TRUST_STORE.location, rule, fix))
 }
 
@@ -153,15 +152,15 @@ pub(super) fn read_jvm_trust(
     };
     let kind = property("Type").unwrap_or("PKCS12").to_ascii_uppercase();
     if path == "NONE" || !["JKS", "PKCS12"].contains(&kind.as_str()) {
-        let fix = "export the CAs, and name that file here";
+        let fix = "export the CA certificates, and set this config to that file";
         return Some(Err(about(Problem::dead(
             at,
-            "is no JKS or PKCS12 file",
+            "is not a JKS or PKCS12 file",
             fix,
         ))));
     }
     if !Path::new(path).is_file() {
-        let rule = "names no file, so the public CAs are trusted";
+        let rule = "does not point to a file, so the public CAs are trusted";
         warnings.push(about(Problem::warning(at, rule, "correct the option")));
         return None;
     }
@@ -191,7 +190,7 @@ fn read(names: &Names, path: &Path) -> Result<Vec<u8>, Problem> {
             Err(Problem::dead(
                 names.location,
                 rule,
-                "name a JKS, PKCS12 or PEM file",
+                "point it to a JKS, PKCS12 or PEM file",
             ))
         }
         Ok(_) => Ok(bytes),
@@ -201,7 +200,7 @@ fn read(names: &Names, path: &Path) -> Result<Vec<u8>, Problem> {
             Err(Problem::error(
                 names.location,
                 rule,
-                "name a file that kraftd may read",
+                "point it to a file that kraftd can read",
             ))
         }
     }
@@ -221,13 +220,15 @@ fn problem(
         .unwrap_or_default();
 
     match &error {
-        StoreError::Damaged => Problem::error(at, error.to_string(), "write the store again"),
+        StoreError::Damaged => {
+            Problem::error(at, error.to_string(), "recreate the keystore or truststore")
+        }
         StoreError::Password => {
             let rule = match password {
                 Some(_) => format!("does not open \"{path}\""),
                 None => format!("is not set, but \"{path}\" is encrypted"),
             };
-            Problem::error(names.password, rule, "set the password of the store")
+            Problem::error(names.password, rule, "set it to the password of that file")
         }
         StoreError::KeyPassword { alias } => {
             let alias = quote(alias);
@@ -237,16 +238,18 @@ fn problem(
             };
             Problem::error("ssl.key.password", rule, "set the password of the key")
         }
-        StoreError::Format(ForeignFormat::Pem) => {
-            Problem::error(at, error.to_string(), "set the type of the store to PEM")
-        }
+        StoreError::Format(ForeignFormat::Pem) => Problem::error(
+            at,
+            error.to_string(),
+            "set the keystore or truststore type to PEM",
+        ),
         StoreError::Format(_) => {
             let fix = "convert it with: keytool -importkeystore -deststoretype PKCS12";
             Problem::error(at, error.to_string(), fix)
         }
         StoreError::UnsupportedAlgorithm | StoreError::PublicKeyEncryption => {
-            let fix = "convert a store with keytool -importkeystore -deststoretype PKCS12, and a \
-                       PEM key with openssl pkcs8 -topk8 -v1 PBE-SHA1-3DES";
+            let fix = "convert a keystore with keytool -importkeystore -deststoretype PKCS12, and \
+                       a PEM key with openssl pkcs8 -topk8 -v1 PBE-SHA1-3DES";
             Problem::dead(at, error.to_string(), fix)
         }
         StoreError::Pem(cause) => Problem::error(at, error.to_string(), pem_fix(cause)),
@@ -256,7 +259,7 @@ fn problem(
 const fn pem_fix(error: &PemError) -> &'static str {
     match error {
         PemError::UnfinishedBeginLine | PemError::NoEndLine { .. } | PemError::NotBase64 { .. } => {
-            "write the PEM text again"
+            "export the PEM text again"
         }
         PemError::NoCertificate => "add the certificate in PEM form",
         PemError::NoKey => "add the private key in PKCS#8 PEM form",

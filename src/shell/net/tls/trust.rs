@@ -190,7 +190,7 @@ impl<'a> Search<'a> {
         }
         Err(search.rejection.unwrap_or_else(|| {
             let issuer = quote(&chain[0].issuer.to_string());
-            let why = format!("is not signed by a CA in the trust store (its issuer is {issuer})");
+            let why = format!("is not signed by a CA in the truststore (its issuer is {issuer})");
             Rejection::of(Cause::UnknownIssuer, why)
         }))
     }

@@ -160,7 +160,7 @@ pub(super) fn handshake(error: &io::Error, role: Role) -> String {
         }
         Error::NoCertificatesPresented => {
             "the client sent no certificate, and ssl.client.auth is \"required\" (a client sends \
-             none if its CA is not in this node's trust store)"
+             none if its CA is not in this node's truststore)"
                 .to_owned()
         }
         Error::AlertReceived(alert) => alerted(peer, *alert),
@@ -179,7 +179,7 @@ pub(super) fn handshake(error: &io::Error, role: Role) -> String {
             | PeerIncompatible::ServerTlsVersionIsDisabledByOurConfig
             | PeerIncompatible::ServerDoesNotSupportTls12Or13,
         ) => format!("the {peer} and this node have no TLS version in common"),
-        Error::InvalidMessage(_) => format!("the {peer} does not speak TLS"),
+        Error::InvalidMessage(_) => format!("the {peer} does not use TLS"),
         other => other.to_string(),
     };
     format!("TLS handshake failed: {reason}")
@@ -198,7 +198,10 @@ pub(super) fn rejects_certificate(error: &io::Error) -> bool {
 }
 
 fn no_suite(peer: &str) -> String {
-    format!("the {peer} and this node have no cipher suite in common that fits the server's key")
+    format!(
+        "the {peer} and this node have no cipher suite in common that is compatible with the \
+        server's key"
+    )
 }
 
 fn alerted(peer: &str, alert: AlertDescription) -> String {

@@ -130,7 +130,7 @@ impl Connection {
     ) -> Result<Result<Vec<ErrorCode>, Reason>, PeerError> {
         if !self.supports(apis::DESCRIBE_GROUPS) {
             return Ok(Err(Reason::Other(
-                "before Kafka 4.0, a broker does not tell".to_owned(),
+                "brokers before Kafka 4.0 do not report this".to_owned(),
             )));
         }
         let (mut codes, shape) = (

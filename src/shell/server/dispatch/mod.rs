@@ -124,7 +124,7 @@ impl Service for Dispatch {
         let must_log_in = peer.login.as_ref().is_some_and(|it| !it.has_session());
         if must_log_in && 2 * decoded > FREE_BYTES {
             return Err(garbage(format!(
-                "{} has too many items for a request before the login",
+                "{} has too many items for a request before authentication",
                 api.name
             )));
         }

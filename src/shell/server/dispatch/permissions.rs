@@ -64,9 +64,9 @@ fn is_allowed_in_quorum(
         static LOGGED: Once = Once::new();
         LOGGED.call_once(|| {
             tracing::warn!(
-                "{} of {} rejected until this node has the quorum's committed metadata: neither \
-                 super.users nor this node's log allow it; if no leader is elected, give the \
-                 controllers a login that is in super.users",
+                "{} of {} is rejected until this node has the quorum's committed metadata: neither \
+                 super.users nor the ACLs in the local log allow it; if no leader is elected, add \
+                 the controllers' principal to super.users",
                 requester.request,
                 requester.principal
             );

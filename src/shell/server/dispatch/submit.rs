@@ -27,7 +27,7 @@ fn timed_out(text: &str) -> ApiError {
 }
 
 fn too_busy() -> ApiError {
-    timed_out("The controller has too many requests waiting.")
+    timed_out("The controller has too many queued requests.")
 }
 
 /// Passes a request to the core. Returns once the request is in the core's queue, so that the
@@ -43,7 +43,7 @@ pub(super) async fn submit(
         let core = Arc::clone(core);
         return Response::Pending(Box::pin(async move {
             if !hosts::resolve_quotas(&mut request).await {
-                let text = "The names in the request could not be looked up in time.";
+                let text = "The host names in the request could not be resolved in time.";
                 return Ok(responder.reject(&timed_out(text)).into());
             }
             match enqueue(&*core, request, BUSY_MAX).await {
@@ -85,7 +85,7 @@ async fn respond(
     budget: &Budget,
 ) -> Result<ResponseFrame, Closing> {
     let Ok(answer) = answer.await else {
-        return Err(Closing::Quiet("the core has ended".to_owned()));
+        return Err(Closing::Quiet("the controller has stopped".to_owned()));
     };
     let is_list = matches!(
         answer,

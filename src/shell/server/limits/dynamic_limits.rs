@@ -120,16 +120,16 @@ fn warnings(image: &Image, settings: &Settings, values: &Values) -> BTreeSet<Str
     });
     let min_isr = min_isr_below_one(image, settings).map(|(value, of_all)| {
         format!(
-            "min.insync.replicas={} of {} allows a partition to lose its last replica with all \
-             records: set it to 1 or more with kafka-configs",
+            "min.insync.replicas={} of {} allows a partition to lose its last complete replica: \
+             set it to 1 or more with kafka-configs",
             quote(value),
             scope(of_all),
         )
     });
     let blocked = values.blocks_all.then(|| {
         format!(
-            "{PER_IP} and {OVERRIDES} have no effect: their combination {BLOCKS_ALL}; the \
-             limits of the configuration file are used; change them with kafka-configs"
+            "{PER_IP} and {OVERRIDES} have no effect: their combination {BLOCKS_ALL}; the limits \
+             in server.properties are used; change them with kafka-configs"
         )
     });
     let invalid = dynamic(image, settings.node_id, OVERRIDES).filter_map(|text| {

@@ -112,7 +112,7 @@ where
             Ok(found) => limits.extend(found.into_iter().map(|ip| (ip, max))),
             Err(error) => tracing::warn!(
                 "max.connections.per.ip.overrides: the limit of {} has no effect ({error}): \
-                 correct the name or write an address",
+                 correct the name or use an IP address",
                 quote(host)
             ),
         }

@@ -29,7 +29,7 @@ impl OpenFiles {
         if limit.current != limit.maximum {
             limit.current = limit.maximum;
             if let Err(error) = setrlimit(Resource::Nofile, limit) {
-                tracing::warn!("Cannot raise the limit of open files: {error}");
+                tracing::warn!("Cannot raise the open file limit: {error}");
             }
         }
         Self::current()
@@ -79,8 +79,7 @@ impl OpenFiles {
                 format!("; this process may open {files} files: {RAISE}")
             }
             Some(Errno::NFILE) => {
-                "; all processes of this machine have too many files open: raise fs.file-max"
-                    .to_owned()
+                "; the system-wide open file limit is reached: raise fs.file-max".to_owned()
             }
             _ => String::new(),
         }

@@ -229,7 +229,7 @@ impl Connector {
         let mut calls = protocol.map(Protocol::take_calls).unwrap_or_default();
         let was_open = connection.was_open();
         let (fault, is_failure) = match end {
-            End::HungUp => return self.set_closed("hung up after a timeout"),
+            End::HungUp => return self.set_closed("closed after a timeout"),
             End::Unneeded => {
                 self.set_closed("closed, because it was not needed");
                 (CallFault::Closed, false)
@@ -556,7 +556,7 @@ impl Connection<'_> {
                 let (host, port) = &self.target;
                 // A node without a leader replaces such a connection every few seconds.
                 if lock(&connector.fruitless_since).take().is_some() {
-                    tracing::debug!("Connected anew to {} at {host}:{port}", connector.name);
+                    tracing::debug!("Reconnected to {} at {host}:{port}", connector.name);
                 } else {
                     tracing::info!("Connected to {} at {host}:{port}", connector.name);
                 }

@@ -26,7 +26,7 @@ const RENEW_PERCENT: u32 = 85;
 /// Up to so much later, so that nodes do not renew their logins at the same moment.
 const RENEW_SPREAD_PERCENT: u8 = 11;
 
-const RESPONSE: &str = "response to the login";
+const RESPONSE: &str = "SASL response";
 
 /// Logs in on a new connection, or again before the session expires. Returns the time until the
 /// next login, if the session is limited. Errors contain no secrets.
@@ -50,7 +50,7 @@ pub(super) async fn log_in(
         ErrorCode::UnsupportedSaslMechanism => {
             return Err(rejected(format!(
                 "the other side does not offer the SASL mechanism {mechanism}, only {}: set \
-                 sasl.mechanism.controller.protocol, or sasl.mechanism in a client's file",
+                 sasl.mechanism.controller.protocol, or sasl.mechanism in a client config",
                 quote(&offered.join(", "))
             )));
         }
@@ -71,7 +71,7 @@ pub(super) async fn log_in(
             (exchange, token)
         });
         let stepped = async { stepped.await.map_err(|error| silent(error.to_string())) };
-        let (back, token) = steps.run("token for the login", stepped).await?;
+        let (back, token) = steps.run("SASL token", stepped).await?;
         exchange = back;
         let Some(token) = token.map_err(|error| rejected(error.to_string()))? else {
             return Ok(renewal(lifetime));
@@ -83,7 +83,7 @@ pub(super) async fn log_in(
         if answer.code != ErrorCode::None {
             let text = answer.message.unwrap_or_default();
             return Err(rejected(format!(
-                "the login with {mechanism} was refused: {} ({})",
+                "authentication with {mechanism} was refused: {} ({})",
                 quote(&text),
                 answer.code
             )));
@@ -92,7 +92,7 @@ pub(super) async fn log_in(
         lifetime = answer.lifetime_ms;
     }
     Err(silent(format!(
-        "the login with {mechanism} takes too many steps"
+        "authentication with {mechanism} takes too many steps"
     )))
 }
 
@@ -110,7 +110,7 @@ pub(super) async fn mechanisms(
 
 fn malformed(fault: &ShapeFault) -> PeerError {
     silent(format!(
-        "the answer to a SASL request is malformed: {fault}"
+        "the response to a SASL request is malformed: {fault}"
     ))
 }
 
@@ -154,7 +154,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Calls<'_, S> {
         frame[..4].copy_from_slice(&length.to_be_bytes());
         let failed = |error: std::io::Error| match error.kind() {
             std::io::ErrorKind::UnexpectedEof => {
-                silent("the other side closed the connection during the login".to_owned())
+                silent("the other side closed the connection during authentication".to_owned())
             }
             _ => of_handshake(&error, text_of(&error)),
         };
@@ -165,7 +165,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Calls<'_, S> {
         let length = length.filter(|length| (4..=ANSWER_BYTES_MAX).contains(length));
         let Some(length) = length else {
             return Err(silent(
-                "the answer to a SASL request has no valid length".to_owned(),
+                "the response to a SASL request has no valid length".to_owned(),
             ));
         };
         let mut answer = Vec::new();
@@ -173,7 +173,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Calls<'_, S> {
         rest.read_to_end(&mut answer).await.map_err(failed)?;
         if answer.len() < length {
             return Err(silent(
-                "the other side closed the connection during the login".to_owned(),
+                "the other side closed the connection during authentication".to_owned(),
             ));
         }
         let answer = Bytes::from(answer);

@@ -135,7 +135,9 @@ pub async fn explain_broker(settings: &PeerSettings, to: &HostPort, error: PeerE
         match port.service {
             Service::Broker => {}
             Service::Unknown => return port.mismatch(own),
-            Service::Http => return Some("this port speaks HTTP: pass that of a broker".into()),
+            Service::Http => {
+                return Some("this port speaks HTTP: pass the address of a broker".into());
+            }
             Service::Controller(_) => {
                 return Some("this is a controller: pass it with --bootstrap-controller".into());
             }
@@ -224,8 +226,11 @@ impl Port {
         match &own.login {
             _ if own.tls.is_some() && !self.has_tls => set("does not speak TLS", &protocol),
             None if offered.is_empty() => None,
-            None => set(&format!("needs a SASL login with {names}"), &protocol),
-            Some(_) if offered.is_empty() => set("has no SASL login", &protocol),
+            None => set(
+                &format!("requires SASL authentication with {names}"),
+                &protocol,
+            ),
+            Some(_) if offered.is_empty() => set("does not use SASL", &protocol),
             Some(login) if offered.iter().any(|name| name == login.mechanism()) => None,
             Some(login) => set(
                 &format!("does not offer {}", login.mechanism()),

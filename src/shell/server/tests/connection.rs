@@ -364,7 +364,7 @@ async fn unread_response_is_evicted_when_others_need_its_memory() {
         let mut other = with(&budget);
         other.send(&request(key, 2, 500_000)).await;
         assert_eq!(other.next().await, 2);
-        assert_garbage(&stalled.task.await.unwrap(), "does not read a response");
+        assert_garbage(&stalled.task.await.unwrap(), "is not reading a response");
     }
 }
 

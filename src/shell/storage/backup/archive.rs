@@ -81,7 +81,9 @@ fn unpack_if_backup(source: NamedPath<'_>) -> Result<Option<TempDir>, Failure> {
         Ok(Some(start)) if start == GZIP_MAGIC => {}
         // A redirection of stdout leaves such a file if `backup` fails.
         Ok(Some(start)) if start.is_empty() && !is_metadata => {
-            return Err(FailureKind::Invalid.with(format!("{name} is empty, so it is no backup")));
+            return Err(
+                FailureKind::Invalid.with(format!("{name} is empty, so it is not a backup"))
+            );
         }
         _ => return Ok(None),
     }
@@ -114,7 +116,10 @@ fn unpack(path: &Path, dir: &Path) -> io::Result<()> {
         let end = entry.raw_file_position().saturating_add(entry.size());
         if end > BYTES_MAX {
             let (size, limit) = (entry.size(), BYTES_MAX >> 30);
-            let text = format!("a member claims {size} bytes; all may have {limit} GiB together");
+            let text = format!(
+                "an archive entry claims {size} bytes, but all entries together may \
+                have at most {limit} GiB"
+            );
             return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
         }
         let kind = entry.header().entry_type();
@@ -156,7 +161,10 @@ mod tests {
         let (reason, files) = unpack_claim(largest);
         assert!(reason.contains("incomplete") && files == 1, "{reason}");
         for size in [largest + 1, 1 << 60] {
-            let reason = format!("a member claims {size} bytes; all may have 16 GiB together");
+            let reason = format!(
+                "an archive entry claims {size} bytes, but all entries together may have at most \
+                 16 GiB"
+            );
             assert_eq!(unpack_claim(size), (reason, 0));
         }
     }

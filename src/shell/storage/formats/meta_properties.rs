@@ -50,7 +50,7 @@ impl MetaProperties {
     /// Those of [`Self::read`], and `Identity` if `dir` is a file.
     pub(crate) fn of_directory(dir: &Path, key: &str) -> Result<Option<Self>> {
         if fs::exists(dir) && !fs::is_dir(dir) {
-            let sentence = format!("{key} names {}, which is a file", dir.display());
+            let sentence = format!("{key} points to {}, which is a file", dir.display());
             let fault = StorageFault::new(FaultKind::Identity, dir, sentence);
             return Err(fault.with_help("set it to a directory that `kraftd format` formatted."));
         }
@@ -179,7 +179,7 @@ fn java_date() -> String {
 
 fn unknown_version(path: &Path, version: &str) -> StorageFault {
     let sentence = format!(
-        "Unknown meta.properties version '{}' in {}: this release knows 0 and 1",
+        "Unknown meta.properties version '{}' in {}: this release supports 0 and 1",
         quote(version),
         path.display()
     );
@@ -189,20 +189,20 @@ fn unknown_version(path: &Path, version: &str) -> StorageFault {
 
 fn too_long(path: &Path, id: &str) -> StorageFault {
     let sentence = format!(
-        "{} has the cluster.id '{}' of {} bytes, and kraftd takes up to {CLUSTER_ID_BYTES_MAX}",
+        "{} has the cluster.id '{}' of {} bytes, and kraftd supports up to {CLUSTER_ID_BYTES_MAX}",
         path.display(),
         quote(id),
         id.len()
     );
     StorageFault::new(FaultKind::Unsupported, path, sentence).with_help(
-        "restore the file from a backup if it is damaged, else leave the cluster to Java's \
-         controllers.",
+        "restore the file from a backup if it is damaged, otherwise keep the Java controllers for \
+         this cluster.",
     )
 }
 
 fn damaged(path: &Path, what: &str) -> StorageFault {
     let sentence = format!(
-        "{} cannot be used: {what}. It names the cluster, the node and the directory",
+        "{} cannot be used: {what}. It identifies the cluster, the node and the directory",
         path.display()
     );
     StorageFault::new(FaultKind::Damaged, path, sentence).with_help("restore it from a backup.")
@@ -272,7 +272,7 @@ mod tests {
             (
                 &format!("version=1\ncluster.id={}\n", "x".repeat(201)),
                 FaultKind::Unsupported,
-                "xx...' of 201 bytes, and kraftd takes up to 200",
+                "xx...' of 201 bytes, and kraftd supports up to 200",
             ),
             ("version=\\u00\n", FaultKind::Damaged, "properties"),
             (

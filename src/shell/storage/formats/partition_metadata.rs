@@ -40,7 +40,7 @@ pub(crate) fn check(path: &Path) -> Result<bool> {
     };
     if version != "0" {
         let sentence = format!(
-            "{} has version {}, but this release knows 0",
+            "{} has version {}, but this release supports 0",
             path.display(),
             quote(version)
         );
@@ -52,7 +52,7 @@ pub(crate) fn check(path: &Path) -> Result<bool> {
     }
     if parse_base64url(topic) != Some(METADATA_TOPIC_ID) {
         let sentence = format!(
-            "{} names the topic id {}, but the metadata topic is {}",
+            "{} has the topic id {}, but the metadata topic is {}",
             path.display(),
             quote(topic),
             base64url(METADATA_TOPIC_ID)

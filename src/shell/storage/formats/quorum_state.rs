@@ -45,7 +45,7 @@ pub fn read(path: &Path) -> Result<Option<QuorumState>> {
     let version = integer(path, &fields, "data_version")?;
     if !(0..=VERSION_MAX).contains(&version) {
         let sentence = format!(
-            "{} has data_version {version}, but this release knows 0 to {VERSION_MAX}",
+            "{} has data_version {version}, but this release supports 0 to {VERSION_MAX}",
             path.display()
         );
         let fault = StorageFault::new(FaultKind::Unsupported, path, sentence);

@@ -36,8 +36,8 @@ pub(crate) fn replace_with(
 /// Makes the names in `dir` durable.
 #[track_caller]
 pub(crate) fn sync_dir(dir: &Path) -> Result<()> {
-    let file = File::open(dir).context("sync directory", dir)?;
-    file.sync_all().context("sync directory", dir)
+    let file = File::open(dir).context("fsync directory", dir)?;
+    file.sync_all().context("fsync directory", dir)
 }
 
 /// Makes the name of `path` durable.
@@ -71,7 +71,7 @@ pub(crate) fn sync_path(dir: &Path) -> Result<()> {
         };
         match synced.as_ref().map_err(std::io::Error::kind) {
             Err(InvalidInput | PermissionDenied | ReadOnlyFilesystem | Unsupported) => {}
-            _ => synced.context("sync directory", dir)?,
+            _ => synced.context("fsync directory", dir)?,
         }
     }
     Ok(())

@@ -323,8 +323,8 @@ impl Log {
     /// The error for a command that does not fit the log, which is a bug.
     fn misfit(&self, what: &str) -> StorageFault {
         let sentence = format!(
-            "The log in {} ends at offset {} and a write does not fit it: {what}; this is a bug of \
-             kraftd: report it and start again.",
+            "The log in {} ends at offset {} and a write is inconsistent with it: {what}; this is \
+             a bug of kraftd: report it and restart the node.",
             self.dir.display(),
             self.end
         );

@@ -14,13 +14,13 @@ pub(crate) enum FrameError {
     #[error("a batch follows the footer")]
     BatchAfterFooter,
     #[error(
-        "a batch has epoch {of_batch}, but the name has epoch {of_name}: if the file was renamed \
-         or copied, move it away"
+        "a batch has epoch {of_batch}, but the file name has epoch {of_name}: if the file was \
+         renamed or copied, move it away"
     )]
     EpochMismatch { of_batch: Epoch, of_name: Epoch },
     #[error("the first record is not a header")]
     MissingHeader,
-    #[error("the name has offset {0}, which no log reaches: move the file away")]
+    #[error("the file name has offset {0}, which no log reaches: move the file away")]
     OffsetTooLarge(Offset),
     #[error("there is a second header")]
     SecondHeader,

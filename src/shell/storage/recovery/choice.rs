@@ -22,11 +22,12 @@ impl Plan {
         let Some(split) = old.conflict.filter(waits).filter(is_open) else {
             match old.conflict.filter(waits).map(HistoryConflict::choices) {
                 Some([first, second]) => tracing::warn!(
-                    "The choice of history {choice} has no effect: this node waits for {first} or \
-                     {second}. Use a value from `kraftd quorum`"
+                    "--keep-history {choice} has no effect: this node is waiting for a choice \
+                     between {first} and {second}. Use a value from `kraftd quorum`"
                 ),
                 None => tracing::info!(
-                    "The choice of history {choice} has no effect: this node waits for no choice"
+                    "--keep-history {choice} has no effect: this node has no conflicting metadata \
+                     logs to choose between"
                 ),
             }
             return Ok(false);
@@ -48,7 +49,7 @@ impl Plan {
         };
         VoteFile::create(&self.source.dir, &state)?;
         tracing::warn!(
-            "As requested, this node keeps the history of voter {}",
+            "As requested, this node keeps the metadata log of voter {}",
             choice.node
         );
         Ok(true)

@@ -92,7 +92,7 @@ impl Finding {
     }
 
     pub fn note(check: &'static str, path: &Path, what: impl Into<String>) -> Self {
-        Self::new(Severity::Note, check, path, what).advise("Nothing has to be done.")
+        Self::new(Severity::Note, check, path, what).advise("No action is needed.")
     }
 
     /// Records that are damaged or missing.

@@ -232,7 +232,7 @@ impl FoundLog {
         match (epoch == last, is_leader_change) {
             (true, true) => Some(format!("is a leader change in the middle of epoch {last}")),
             (false, false) => Some(format!(
-                "has epoch {epoch}, follows epoch {last} and is no leader change"
+                "has epoch {epoch}, follows epoch {last} and is not a leader change"
             )),
             _ => None,
         }
@@ -296,7 +296,7 @@ pub(crate) fn misplaced(
 ) -> Finding {
     let what = format!(
         "{}: the control record at offset {offset} (in the batch at byte {position}) is a {}, \
-         which does not belong into this file.",
+         which does not belong in this file.",
         file.path.display(),
         record.name()
     );

@@ -442,7 +442,7 @@ impl Plan {
         // Nothing limits what the end of Java's log had: it can have added voters.
         let is_unlimited = self.log.cut.is_some() && !self.source.listing.has_current_commit;
         let hidden = (is_unlimited && self.hides_peers(options))
-            .then(|| "they can have added the other controllers as voters".to_owned());
+            .then(|| "the lost records may have added other controllers as voters".to_owned());
         if let Some(known) = self.lost_records(end, newest).or(hidden) {
             let mut findings = self.findings.iter_mut();
             if let Some(what) = &self.log.tail_damage
@@ -488,7 +488,8 @@ impl Plan {
         // A log that a snapshot replaces can be longer than the snapshot.
         if let Some(closed) = closed.filter(|closed| **closed > end.max(log.end)) {
             return Some(format!(
-                "it was closed cleanly at offset {closed}, or had reached it at a start"
+                "it was closed cleanly at offset {closed}, or had reached that offset at an \
+                 earlier start"
             ));
         }
         // Only the epoch checkpoint shows that an emptied log had records.

@@ -100,8 +100,8 @@ pub(crate) fn check_metadata(root: &Path) -> Result<()> {
         true => "has no log segment (*.log) and no checkpoint (*.checkpoint)",
         false => "is missing",
     };
-    let help = "Mount it, or restore it from a backup. If the configuration names other \
-                controllers, a start fetches the metadata from them.";
+    let help = "Mount it, or restore it from a backup. If the config lists other controllers, a \
+                start fetches the metadata from them.";
     let what = format!(
         "{} {what}, although {} shows that this node was formatted: the metadata and this \
          node's vote are lost",

@@ -46,7 +46,7 @@ impl RecordedLoss {
                     true,
                     "has not finished its recovery, so committed records may be missing",
                 ),
-                Loss::Vote | Loss::Copied => (false, "needs a recovery before it votes"),
+                Loss::Vote | Loss::Copied => (false, "must recover before it votes"),
             };
             Self {
                 lacks_records,

@@ -180,7 +180,7 @@ pub(crate) fn check_bootstrap(
     let in_log = log.newest.is_some() && !log.is_damaged;
     if file.bytes == 0 {
         let what = format!(
-            "{} is empty: a crash interrupted its writing.",
+            "{} is empty: a crash interrupted the write.",
             path.display()
         );
         let (severity, advice) = match (in_log, path.ends_with(BOOTSTRAP_FILE)) {

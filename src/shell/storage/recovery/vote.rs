@@ -93,7 +93,7 @@ fn describe_copy(path: &Path, copy: &VoteCopy) -> Option<Finding> {
     }
     if let Some(split) = copy.state.conflict.filter(|it| it.kept.is_none()) {
         let what = format!("{split}, as {shown} records.");
-        let advice = "Do not start Java's controller on the directory. `kraftd quorum` shows \
+        let advice = "Do not start the Java controller on the directory. `kraftd quorum` shows \
                       what to do.";
         return Some(Finding::new(Severity::Wrong, "vote-copy", path, what).advise(advice));
     }
@@ -101,7 +101,7 @@ fn describe_copy(path: &Path, copy: &VoteCopy) -> Option<Finding> {
     let loss = copy.state.loss;
     let loss = loss.filter(|loss| !matches!(loss, Loss::Empty | Loss::Copied))?;
     let what = format!("{shown} says that this node has not finished its recovery: {loss}.");
-    let advice = "Do not start Java's controller on the directory before kraftd has finished.";
+    let advice = "Do not start the Java controller on the directory before kraftd has finished.";
     Some(Finding::note("vote-copy", path, what).advise(advice))
 }
 

@@ -84,7 +84,7 @@ fn file_instead_of_directory_is_refused_with_its_key() {
     fs::write(&file, b"").unwrap();
     let fault = open(&options(&[&file]), |_| ()).expect_err("must be refused");
     assert_eq!(fault.kind, FaultKind::Identity, "{fault}");
-    for word in ["log.dirs (or log.dir) names ", "/file", "kraftd format"] {
+    for word in ["log.dirs (or log.dir) points to ", "/file", "kraftd format"] {
         assert!(fault.sentence.contains(word), "{fault}");
     }
     let mut other = options(&[root.path()]);

@@ -80,8 +80,8 @@ impl Files<'_> {
     /// missing (kraftd writes it after the log) or start at the end of the log (Java writes it
     /// before).
     fn epochs(&mut self) -> Result<()> {
-        const REWRITTEN: &str =
-            "Start kraftd once, which writes the file from the log; Java trusts it.";
+        const REWRITTEN: &str = "Start kraftd once to rewrite the file from the log; the Java \
+            controller would use it unchecked.";
         let (plan, in_use) = (self.plan, self.report.in_use);
         let path = plan.source.dir.join(EPOCH_CHECKPOINT_FILE);
         let shown = path.display();
@@ -314,8 +314,8 @@ impl Files<'_> {
                 };
                 if !is_valid {
                     let what = format!(
-                        "{} does not fit its log; a start of kraftd, and of Java after a crash, \
-                         rebuilds it.",
+                        "{} does not match its log segment; kraftd rebuilds it at startup, as does \
+                         the Java controller after a crash.",
                         path.display()
                     );
                     self.note(check, &path, what);
@@ -340,19 +340,19 @@ impl Files<'_> {
         }
         for path in &listing.leftovers {
             let what = format!(
-                "{} is left over or being written; a start deletes it.",
+                "{} is left over or being written; the next start deletes it.",
                 path.display()
             );
             self.note("leftover", path, what);
         }
         for path in &listing.set_aside {
             let shown = path.display();
-            let what = format!("{shown} has the files that a repair replaced; a start ignores it.");
+            let what = format!("{shown} has the files that a repair replaced; kraftd ignores it.");
             self.note("set-aside", path, what);
         }
         for path in &listing.strays {
             let shown = path.display();
-            let what = format!("{shown} is not a file of Kafka or kraftd; a start ignores it.");
+            let what = format!("{shown} is not a Kafka or kraftd file, and is ignored.");
             self.note("stray", path, what);
         }
     }
@@ -362,7 +362,8 @@ impl Files<'_> {
         let shown = path.display();
         if self.report.in_use {
             let what = format!(
-                "{shown} is held: a process uses the directory, and its last writes were not read."
+                "{shown} is locked: a process is using the directory, and its latest writes were \
+                 not read."
             );
             self.note("in-use", &path, what);
         } else if path.exists() {

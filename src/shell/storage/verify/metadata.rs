@@ -68,12 +68,13 @@ impl State for Metadata {
             return None;
         }
         let (ours, theirs) = (self.written(), other.written());
-        let only_ours = missing(&ours, &theirs).map(|it| format!("only the log leads to {it}"));
+        let only_ours =
+            missing(&ours, &theirs).map(|it| format!("only replaying the log gives {it}"));
         let only_theirs = missing(&theirs, &ours).map(|it| format!("only the checkpoint has {it}"));
         match (only_ours, only_theirs) {
             (Some(ours), Some(theirs)) => Some(format!("{ours}; {theirs}")),
             (None, None) if ours.len() != theirs.len() => Some(format!(
-                "the log leads to {} records and the checkpoint has {}",
+                "replaying the log gives {} records and the checkpoint has {}",
                 ours.len(),
                 theirs.len()
             )),
@@ -112,7 +113,7 @@ mod tests {
             .unwrap();
         assert_eq!(
             text,
-            "only the log leads to a TOPIC_RECORD; only the checkpoint has a TOPIC_RECORD"
+            "only replaying the log gives a TOPIC_RECORD; only the checkpoint has a TOPIC_RECORD"
         );
     }
 }

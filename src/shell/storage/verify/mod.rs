@@ -110,7 +110,7 @@ fn add_recorded_loss(findings: &mut Vec<Finding>, plan: &Plan) {
     };
     let finding = Finding::new(severity, CHECK, &dir.join(VOTE_FILE), loss.what + ".");
     findings.push(finding.advise(
-        "Let kraftd finish the recovery with the other voters. Until then, do not start Java's \
+        "Let kraftd finish the recovery with the other voters. Until then, do not start the Java \
          controller on the directory, and prefer another node as the source of `kraftd recover`.",
     ));
 }

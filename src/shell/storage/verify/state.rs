@@ -21,8 +21,8 @@ use crate::storage::recovery::finding::{AS_WRITTEN, Finding, FindingKind, Severi
 use crate::storage::recovery::log::misplaced;
 
 /// The advice for a record of a later release.
-const NEWER: &str = "A later release may have written it, which is no damage: restore nothing. \
-    Start that release, or a kraftd that knows the record.";
+const NEWER: &str = "A later release may have written it, so this may not be corruption: do not \
+    restore anything. Start that release, or a kraftd that knows the record.";
 
 /// Why a record cannot be applied. The message continues "the record at offset N".
 #[derive(Debug, thiserror::Error)]
@@ -208,7 +208,7 @@ impl<S: State> StateCheck<'_, S> {
         }
         if let Some(Err(law)) = state.as_ref().map(State::check) {
             let what = format!(
-                "{}: its records lead to an invalid state: {law:#}.",
+                "{}: replaying its records gives an invalid state: {law:#}.",
                 file.path.display()
             );
             let finding = Finding::new(Severity::Wrong, "state", &file.path, what);
@@ -273,7 +273,7 @@ impl<S: State> StateCheck<'_, S> {
         let path = last.map_or(&self.plan.source.dir, |file| &file.path);
         if let Err(law) = state.check() {
             let what = format!(
-                "{}: up to offset {} the log leads to an invalid state: {law:#}.",
+                "{}: replaying the log up to offset {} gives an invalid state: {law:#}.",
                 path.display(),
                 self.plan.log.end
             );

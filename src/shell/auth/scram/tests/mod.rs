@@ -385,7 +385,7 @@ fn invalid_server_messages_rejected_like_java() {
     for (text, error) in [
         (
             "e=other-error",
-            "the server rejected the login: other-error",
+            "the server rejected the authentication: other-error",
         ),
         (
             "v=AAAA",

@@ -250,7 +250,12 @@ fn files_that_could_not_start_are_refused() {
             "must keep its directories",
         ),
         (&with(POLICY), APART, &[], "Java plugins"),
-        (&plain, APART, &["7:num.partitions=2"], "no new voter"),
+        (
+            &plain,
+            APART,
+            &["7:num.partitions=2"],
+            "not one of the new voters",
+        ),
         (&plain, APART, &["num.partitions=0"], "num.partitions"),
         (&with("authorizer.class.name=a.B"), APART, &[], AUTHORIZER),
         (&with("listeners=${file:a:b}"), APART, &[], "NAME://host"),

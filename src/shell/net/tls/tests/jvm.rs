@@ -41,16 +41,16 @@ fn trust_store_of_the_jvm_is_read_or_the_option_is_named() {
         ),
         (
             "-DtrustStore=DIR/openssl-trust.p12 -DtrustStorePassword=secret",
-            "is a store without a certificate",
+            "is a truststore without",
         ),
         (
             "-DtrustStore=DIR/trust.jks -DtrustStoreType=BCFKS",
-            "is no JKS or PKCS12 file",
+            "is not a JKS or PKCS12 file",
         ),
-        ("-DtrustStore=NONE", "trustStore=NONE is no JKS"),
+        ("-DtrustStore=NONE", "trustStore=NONE is not a JKS"),
         (
             "-DtrustStore=missing",
-            "public CAs; is not set, and -Djavax.net.ssl.trustStore=missing names no file",
+            "public CAs; is not set, and -Djavax.net.ssl.trustStore=missing does not point to",
         ),
     ] {
         let outcome = outcome(options);

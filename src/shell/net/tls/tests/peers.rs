@@ -55,7 +55,7 @@ async fn invalid_servers_rejected_with_reason() {
             "server.pem",
             "self.pem",
             "localhost",
-            "is not signed by a CA in the trust store",
+            "is not signed by a CA in the truststore",
         ),
         ("forged.pem", "ca.pem", "localhost", "signature"),
         (
@@ -82,7 +82,7 @@ async fn invalid_servers_rejected_with_reason() {
             "named.pem",
             "ca.pem",
             "127.0.0.1",
-            "(names: none of this kind)",
+            "(it has no names of this type)",
         ),
         (
             "elsewhere.pem",
@@ -171,7 +171,7 @@ async fn clients_checked_if_listener_requests_certificates() {
 fn outdated_certificate_causes_a_warning_that_names_the_cause() {
     for (keys, cause) in [
         ("v1.pem", "version 1"),
-        ("ca-leaf.pem", "of a CA"),
+        ("ca-leaf.pem", "a CA certificate"),
         ("named.pem", "only in the CN"),
     ] {
         let warns = |keys| {

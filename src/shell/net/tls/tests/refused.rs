@@ -73,7 +73,7 @@ fn invalid_stores_rejected_with_key_and_reason() {
         (
             pem("key-of-another.pem", "ca.pem", &[]),
             "ssl.keystore.location",
-            "does not fit",
+            "does not match",
         ),
         (
             pem("ca.pem", "ca.pem", &[]),

@@ -135,7 +135,7 @@ async fn unusable_stores_reported_once_and_old_ones_kept() {
     let location = path.to_str().unwrap();
     for (keys, reason) in [
         ("fewer.pem", "without the name"),
-        ("key-of-another.pem", "does not fit its certificate"),
+        ("key-of-another.pem", "does not match its certificate"),
         ("key-pbes2.pem", "ssl.key.password is not set"),
         ("expired.pem", "expired on 2001-01-01"),
         ("ca.pem", "PRIVATE KEY"),
@@ -235,7 +235,7 @@ fn added_stores_need_a_restart() {
         .unwrap_err()
         .to_string();
     assert!(
-        error.contains("must not be added while kraftd runs"),
+        error.contains("must not be added while kraftd is running"),
         "{error}"
     );
 }

@@ -42,7 +42,7 @@ async fn result_is_that_of_a_handshake_between_equal_nodes() {
             "server.pem",
             "ca.pem",
             &[REQUIRED, no_rule],
-            Some("fits no rule"),
+            Some("matches no rule"),
         ),
     ] {
         let scope = pem(keys, trust, others);

@@ -39,9 +39,12 @@ const STRICTER_CHAINS: [(&str, &str); 17] = [
 
 /// The stores that only Java reads, with kraftd's reason.
 const STRICTER_STORES: [(&str, &str); 5] = [
-    ("openssl -legacy -keypbe PBE-SHA1-RC4-128", "kraftd lacks"),
-    ("openssl -legacy -keypbe PBE-MD5-DES", "kraftd lacks"),
-    ("PEM key -v1 PBE-MD5-DES", "kraftd lacks"),
+    (
+        "openssl -legacy -keypbe PBE-SHA1-RC4-128",
+        "does not support",
+    ),
+    ("openssl -legacy -keypbe PBE-MD5-DES", "does not support"),
+    ("PEM key -v1 PBE-MD5-DES", "does not support"),
     ("PEM keys with an unfinished section", "no END line"),
     ("PEM trust with an unfinished section", "no END line"),
 ];

@@ -28,7 +28,7 @@ const BATCH_MAX: usize = 2_000;
 /// For each step. A busy broker must not look like one that clients cannot use.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(6);
 /// Ends the error for a listener with another protocol than that of the client.
-const UNLIKE_CLIENT: &str = ", unlike security.protocol in the client's file";
+const UNLIKE_CLIENT: &str = ", unlike security.protocol in the client config";
 /// A peer chooses parts of an error.
 const ERROR_CHARS_MAX: usize = 200;
 /// Enough for a batch of topics with the longest names.
@@ -238,7 +238,11 @@ impl From<PeerError> for QueryFailure {
 async fn tls_mismatch(settings: &PeerSettings, to: &HostPort) -> Option<QueryFailure> {
     let tls = settings.security.outgoing.tls.as_ref();
     let port = Port::examine(to, tls, settings.request_timeout).await?;
-    let verb = if port.has_tls { "needs" } else { "has no" };
+    let verb = if port.has_tls {
+        "needs"
+    } else {
+        "does not use"
+    };
     let text = format!("the listener {verb} TLS{UNLIKE_CLIENT}");
     (port.has_tls != tls.is_some()).then_some(QueryFailure::Rejected(text))
 }
@@ -252,7 +256,7 @@ async fn missing_login(settings: &PeerSettings, to: &HostPort) -> Option<QueryFa
     let offered = tokio::time::timeout(settings.request_timeout, connection.ok()?.mechanisms());
     let offered = offered.await.ok()?.ok().filter(|it| !it.is_empty())?;
     Some(QueryFailure::Rejected(format!(
-        "the listener needs a SASL login with {}{UNLIKE_CLIENT}",
+        "the listener requires SASL authentication with {}{UNLIKE_CLIENT}",
         quote(&offered.join(" or "))
     )))
 }

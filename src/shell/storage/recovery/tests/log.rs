@@ -172,7 +172,11 @@ fn zeros_in_the_log_that_a_start_has_found_are_damage() {
     committed(&options, 0, 0);
     drop(open(&options).unwrap());
     damage(&log_file(&options), |bytes| bytes[1024..1536].fill(0));
-    refused(&options, FaultKind::Damaged, &["offset 30", "at a start"]);
+    refused(
+        &options,
+        FaultKind::Damaged,
+        &["offset 30", "at an earlier start"],
+    );
 }
 
 #[test]
@@ -216,7 +220,7 @@ fn epoch_without_leader_change_is_refused() {
     let set = |at: usize, epoch: u8| move |bytes: &mut Vec<u8>| bytes[at * BATCH + 15] = epoch;
     // The epochs still ascend: this changes the last batch of epoch 1 and the first one of epoch 2.
     for (at, epoch, words) in [
-        (9, 2, ["offset 9", "has epoch 2", "no leader change"]),
+        (9, 2, ["offset 9", "has epoch 2", "not a leader change"]),
         (
             10,
             1,

@@ -59,7 +59,7 @@ fn failed_sync_of_snapshot_name_ends_the_disk() {
     match running.next() {
         Completion::Failed(sentence) => {
             assert!(
-                sentence.starts_with("Failed to sync directory "),
+                sentence.starts_with("Failed to fsync directory "),
                 "{sentence}"
             );
             assert!(sentence.contains(dir.to_str().unwrap()), "{sentence}");

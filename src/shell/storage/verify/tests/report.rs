@@ -80,7 +80,7 @@ fn directory_in_use_is_verified_without_its_lock() {
     let live = report(dir.path());
     assert!(live.in_use);
     assert_eq!(live.verdict(), Severity::Note, "{}", shown(&live));
-    assert!(shown(&live).contains("in use") || shown(&live).contains("is held"));
+    assert!(shown(&live).contains("in use") || shown(&live).contains("is locked"));
     assert!(dir.path().join(".lock").exists());
     drop(lock);
     let stopped = report(dir.path());

@@ -497,7 +497,7 @@ fn others() -> Vec<Case> {
             finding: (
                 "index",
                 "00000000000000000000.index",
-                &["does not fit its log"],
+                &["does not match its log"],
             ),
             start: Start::Starts,
         },
