@@ -146,7 +146,7 @@ fn warning_of_a_lagging_voter_stays_beside_a_more_specific_finding() {
         observers: Vec::new(),
         is_outside: false,
     };
-    let mut findings = crate::checks::quorum::contradictions(&quorum, None);
+    let mut findings = checks::quorum::contradictions(&quorum, None);
     findings.push(Finding {
         brokers: vec![3],
         ..Finding::new(Check::BrokerDown, Severity::Degraded, "", "")
