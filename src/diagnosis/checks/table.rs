@@ -96,22 +96,22 @@ checks! {
     is_advice = false {
         /// A broker is fenced, or is shutting down and missing from ISRs.
         BrokerDown "broker-down" Trouble [Metadata] +Restarts => KraftBrokersFenced;
-        /// Partitions have replicas on an id that is not registered.
+        /// Partitions have replicas on an unregistered broker id.
         BrokerUnregistered "broker-unregistered" Trouble [Log];
         /// A broker sends heartbeats, but its disk hangs or its followers cannot reach it.
         BrokerSick "broker-sick" Trouble [Leader Samples] +Restarts => KraftBrokerSick;
         /// Writes with `acks=all` wait for one follower.
         BrokerSlow "broker-slow" Outages [Delays] +Restarts => KraftBrokerSlow;
-        /// A broker has taken 2 s or more for a cheap request, and four times as long as its peers.
+        /// A cheap request to a broker took at least 2 s, and four times as long as at its peers.
         BrokerUnresponsive "broker-unresponsive" Responses [Responses];
-        /// A fenced broker answers clients, so it runs, but does not reach the active controller.
+        /// A fenced broker responds to clients, but cannot reach the active controller.
         BrokerCutOff "broker-cut-off" Trouble [Settings] +Restarts => KraftBrokersFenced;
-        /// Two attempts to use a broker at the listener of `--bootstrap-server` have failed. If no
+        /// Two attempts to reach a broker on the `--bootstrap-server` listener failed. If no
         /// advertised address works, as behind a tunnel, the verdict is Unknown.
         ListenerUnreachable "listener-unreachable" Listeners [Entrance] +Cause +Explains +Restarts;
-        /// A broker's heartbeats are rarer than the controller's session, a broker lacks the
-        /// listener over which others replicate, or `__consumer_offsets` has got partitions that a
-        /// running broker does not use.
+        /// A broker's heartbeat interval reaches the session timeout, a broker lacks the
+        /// inter-broker listener, or `__consumer_offsets` has partitions that a running broker does
+        /// not use.
         SettingConflict "setting-conflict" Outages|Conflicts [Settings VoterSettings Coordinators]
             +Cause +Explains +Restarts;
         /// Replication stalls at every broker, which points to a common cause.
@@ -121,25 +121,24 @@ checks! {
         GroupsImpossible "groups-impossible" Limits [AllTopics Settings];
         /// A topic, a broker or the cluster limits messages or segments to 512 bytes or less.
         SizeLimit "size-limit" Topics|Limits [TopicSettings Settings] +OfTopics;
-        /// A broker applies other settings than the metadata log has.
+        /// A broker's effective configs differ from the metadata log.
         SettingDiverged "setting-diverged" InForce [InForce];
         /// A broker's certificate expires soon, or has expired.
         BrokerCertificate "broker-certificate" Outages [Certificates] +Restarts;
-        /// A group coordinator refuses queries for 10 s, or loads its partition for 10 minutes.
+        /// A group coordinator has refused queries for 10 s, or has been loading for 10 minutes.
         CoordinatorFailed "coordinator-failed" Outages [Coordinators];
         /// An open transaction blocks consumers for longer than `transaction.max.timeout.ms`.
         TransactionHanging "transaction-hanging" Outages [Transactions];
         /// A broker's disk is nearly full, or confirmed growth fills it within minutes or hours.
         DiskFilling "disk-filling" Outages [Disks] => KraftDiskFilling;
-        /// Applications create new producers at a lasting high rate.
+        /// Applications keep creating new producers at a high rate.
         ProducerFlood "producer-flood" Outages [History] => KraftProducerFlood;
         /// Only some nodes have an authorizer.
         AuthorizerMissing "authorizer-missing" Agreement [Settings VoterSettings] +Restarts
             => KraftNodesDisagree;
-        /// A voter of a dynamic quorum fetches, and so does a broker or controller with the same
-        /// `node.id`.
+        /// A voter of a dynamic quorum and another running node have the same `node.id`.
         SharedId "shared-id" Quorum [Leader] => KraftNodesDisagree;
-        /// A broker runs, but its replicas outside the ISR do not advance.
+        /// A running broker's out-of-sync replicas make no progress.
         ReplicaStuck "replica-stuck" Trouble [LogEnds] +Guess => KraftReplicaStuck;
         /// A broker is not fenced yet, but has fetched no metadata for 5 s.
         BrokerSilent "broker-silent" Trouble [Metadata Leader] +Symptom;
@@ -157,28 +156,27 @@ checks! {
         DiskReplaced "disk-replaced" Safeguards [Metadata Leader] +Restarts;
         /// A broker has lost a log directory.
         DirectoryOffline "directory-offline" Trouble [Metadata] +Restarts;
-        /// A broker runs, but has replicas outside the ISR.
+        /// A running broker has replicas outside the ISR.
         ReplicaLagging "replica-lagging" Trouble [Metadata] +Symptom
             +Guess => KraftPartitionsUnderReplicated;
-        /// Several followers run, but none is in sync.
+        /// Several followers are running, but none is in sync.
         FollowersLagging "followers-lagging" Trouble [Metadata] +Symptom
             +Guess => KraftPartitionsUnderReplicated;
-        /// All replicas of an offline partition run, but none may lead.
+        /// All brokers of an offline partition are running, but none is eligible to lead.
         NoCandidate "no-candidate" Trouble [Metadata] => KraftPartitionsOffline;
         /// A partition is offline while a kraftd controller compares the replicas' logs.
         ComparingReplicas "comparing-replicas" Trouble [Metadata Leader] => KraftPartitionsOffline;
-        /// A reassignment has added replicas, and so has raised the effective minimum ISR above the
-        /// number in sync.
+        /// A reassignment added replicas, which raised the effective minimum ISR above the ISR
+        /// size.
         ReassignmentBlocksWrites "reassignment-blocks-writes" Trouble [Moves TopicSettings]
             => KraftPartitionsBelowMinIsr;
-        /// An observer without the log reaches no broker.
+        /// An observer with broker access only reaches no broker.
         NoBroker "no-broker" Source [];
         /// The metadata may be outdated.
         Stale "stale" Quorum|Source [] => KraftNodeNotReady;
-        /// Records of the metadata are missing or unreadable.
+        /// Metadata records are missing or unreadable.
         Incomplete "incomplete" Quorum|Source [] => KraftViewIncomplete;
-        /// The brokers may hide topics or have old metadata, or no broker of `--bootstrap-server`
-        /// answers.
+        /// The brokers may hide topics or have stale metadata, or no bootstrap broker responds.
         PartialView "partial-view" Source [Metadata] => KraftViewIncomplete;
         /// A kraftd node is not ready.
         NotReady "not-ready" Quorum [OwnViews] +Symptom => KraftNodeNotReady;
@@ -196,35 +194,35 @@ checks! {
         /// The volume of a kraftd controller has reached `kraftd.disk.warn.percent`, and has less
         /// than 2 GiB free.
         ControllerDisk "controller-disk" Outages [Storage];
-        /// Two kraftd voters have different topic ids at one offset, as after a start on a volume
+        /// Two kraftd voters have different topic ids at the same offset, as when one uses a volume
         /// from before a rebuild.
         OtherMetadata "other-metadata" Quorum [Storage];
         /// The disk of a kraftd node has completed no write for a fetch timeout.
         SlowDisk "slow-disk" Quorum [OwnViews];
-        /// A kraftd voter recovers after a loss, restore or move.
+        /// A kraftd voter is recovering after a data loss, restore or quorum move.
         Recovering "recovering" Quorum [OwnViews];
-        /// A voter has lacked records for 5 s, has never caught up with this leader, or runs kraftd
-        /// and has not fetched since its start.
+        /// A voter has lagged for 5 s, has never caught up with this leader, or runs kraftd and has
+        /// not fetched since its start.
         Lag "lag" Quorum [Leader] +Symptom => KraftVoterOutOfSync;
         /// A voter or a listed address does not respond. If its port accepts connections, the
         /// process is at its `max.connections`, is overloaded, or hangs.
         Unreachable "unreachable" Quorum|Source [Voters] +Symptom => KraftVoterOutOfSync;
         /// A node fetches, or responds elsewhere, but not at its recorded or advertised address.
-        /// Behind a port-forward, it counts only if the other controllers do not reach the node
+        /// Behind a port-forward, this is reported only if the other controllers cannot reach it
         /// either.
         UnreachableEndpoint "unreachable-endpoint" Quorum [Voters] +Symptom;
-        /// No advertised address of a controller works from here, and the given one is not the
-        /// leader's.
+        /// No advertised address of a controller works from here, and the bootstrap address is not
+        /// the leader's.
         OutOfReach "out-of-reach" Quorum [];
-        /// The user lacks a permission that the answer needs.
+        /// The principal lacks a required permission.
         Denied "denied" Quorum|Source [];
         /// A kraftd voter has had no response from another running voter for 5 s.
         BrokenLink "broken-link" Quorum [OwnViews] +Symptom;
-        /// A listed address belongs to another cluster than the first one.
+        /// A listed address belongs to a different cluster than the first.
         OtherCluster "other-cluster" Quorum [Voters];
         /// A node has the id of a voter and another directory id, as after a disk replacement.
         OtherDirectory "other-directory" Quorum [Voters];
-        /// A node has another leader or epoch than the leader.
+        /// A node disagrees with the quorum about the leader or epoch.
         OtherLeader "other-leader" Quorum [Voters] +Symptom;
         /// A node's list of voters differs from the quorum's.
         StaleVoterSet "stale-voter-set" Quorum [Voters];
@@ -233,14 +231,15 @@ checks! {
         /// The only replica of a partition started in another log directory in the last 24 hours.
         /// kraftd cannot see files that were deleted within a directory.
         PartitionEmptied "partition-emptied" Cluster [History] +Loss => KraftPartitionEmptied;
-        /// In the last 24 hours, a comparison of replicas ended without a proof for a longer log,
-        /// or without an answer.
+        /// In the last 24 hours, an election passed over a longer log that was not provably better,
+        /// or a replica that did not respond.
         PossibleLoss "possible-loss" Cluster [History] +Loss => KraftPossibleLoss;
-        /// A topic had an unclean election in the last 24 hours, other than a rescue.
+        /// A topic had an unclean election in the last 24 hours, apart from those in
+        /// `recent-rescue`.
         RecentUncleanElection "recent-unclean-election" Cluster [History]
             +Loss => KraftUncleanElection;
-        /// The cluster has `__transaction_state`, and had a comparison or an unclean election in
-        /// the last 24 hours.
+        /// The cluster has `__transaction_state`, and had a replica comparison or an unclean
+        /// election in the last 24 hours.
         TransactionsAtRisk "transactions-at-risk" Cluster [History] +Loss;
         /// A protection is off at a voter.
         ProtectionOff "protection-off" Safeguards [Log Voters] => KraftProtectionOff;
@@ -248,7 +247,7 @@ checks! {
         ClientRefused "client-refused" Quorum [OwnViews];
         /// A broker has access to a kraftd leader only because the cluster has no ACL.
         SuperUserMissing "super-user-missing" Safeguards [Log OwnViews] +Restarts;
-        /// A broker's directory has replicas that the broker has set aside.
+        /// A broker's directory has `*-stray` partition folders.
         StrayPartitions "stray-partitions" Source [];
         /// Writes wait for the brokers of a distant rack.
         RackDistant "rack-distant" Outages [Delays];
@@ -256,7 +255,7 @@ checks! {
         DiskGrowing "disk-growing" Outages [Disks];
         /// A disk has reached `kraftd.disk.warn.percent`, but has time and space left.
         DiskHigh "disk-high" Outages [Disks] => KraftDiskFilling;
-        /// Nodes differ in a setting that must agree, such as `min.insync.replicas`, or the cluster
+        /// Nodes differ in a config that must match, such as `min.insync.replicas`, or the cluster
         /// has ACLs and a controller has no authorizer.
         SettingDiffers "setting-differs" Agreement [Settings VoterSettings] +Restarts;
         /// The topic for transactions or share groups does not exist, and its replication factor
@@ -264,14 +263,13 @@ checks! {
         InternalTopicImpossible "internal-topic-impossible" Limits [AllTopics Settings];
         /// A topic has one replica, in a cluster of several brokers.
         SingleReplica "single-replica" Topics [Metadata] +OfTopics;
-        /// A topic has no replica beyond its minimum ISR, so any restart stops its writes.
+        /// A topic's replica count equals its minimum ISR, so any restart stops writes.
         NoRestart "no-restart" Topics [Moves TopicSettings] +OfTopics;
-        /// A topic has fewer replicas than `min.insync.replicas`, so writes succeed with fewer
-        /// copies.
+        /// A topic has fewer replicas than `min.insync.replicas`, so that minimum is not enforced.
         MinIsrAboveReplicas "min-isr-above-replicas" Topics [Moves TopicSettings] +OfTopics;
         /// A topic has three or more replicas, but a minimum ISR of 1.
         WeakMinIsr "weak-min-isr" Topics [Moves TopicSettings] +OfTopics;
-        /// Replicas are out of sync, and the metadata has no default minimum.
+        /// Replicas are out of sync, and the metadata has no default minimum ISR.
         MinIsrAssumed "min-isr-assumed" Topics [Metadata];
         /// The topic or the cluster enables unclean elections.
         UncleanElection "unclean-election" Topics [TopicSettings] +OfTopics;
@@ -283,11 +281,11 @@ checks! {
         RackLoss "rack-loss" Topics [Moves TopicSettings] +OfTopics;
         /// Only some brokers have a rack.
         RackMissing "rack-missing" Cluster [Metadata] +Restarts;
-        /// Only some active brokers have a listener of some name.
+        /// A listener exists on only some active brokers.
         ListenerMissing "listener-missing" Cluster [Log];
         /// Two running brokers advertise the same host and port.
         ListenerShared "listener-shared" Cluster [Log] +Restarts;
-        /// `__consumer_offsets`, `__transaction_state` or `_schemas` can lose old keys.
+        /// `__consumer_offsets`, `__transaction_state` or `_schemas` is not compacted.
         NotCompacted "not-compacted" Topics [TopicSettings] +OfTopics;
         /// A broker's number of replicas differs from the mean of its rack by more than 10 %.
         ReplicaSkew "replica-skew" Cluster [Log];
@@ -296,24 +294,24 @@ checks! {
         LeaderSkew "leader-skew" Cluster [Log];
         /// A preferred replica does not lead, although all replicas of its broker are in sync.
         LeadersNotPreferred "leaders-not-preferred" Cluster [Log Leader];
-        /// A broker has a replication throttle, but no reassignment runs.
+        /// A broker has a replication throttle, but no reassignment is running.
         BrokerThrottle "broker-throttle" Moves [Log];
         /// A topic has a replication throttle, but is not being reassigned.
         TopicThrottle "topic-throttle" Topics [Moves TopicSettings] +OfTopics;
-        /// Reassignments run; the finding has their rate and the time left.
+        /// Reassignments are running; shows their rate and time left.
         Reassigning "reassigning" Moves [Moves] => KraftReassignmentSlow;
-        /// A reassignment has no leader, or a target does not run or does not advance.
+        /// A reassignment has no leader, or a target is down or makes no progress.
         ReassignmentStuck "reassignment-stuck" Moves [Moves LogEnds] => KraftReassignmentStuck;
         /// A broker fell out of sync three times in the last hour without a restart.
         Flapping "flapping" Cluster [History];
-        /// A broker runs, but has started four times in 30 minutes without a clean stop.
+        /// A running broker has started four times in 30 minutes without a clean stop.
         BrokerRestarting "broker-restarting" Cluster [History];
         /// A broker without replicas has been fenced for an hour.
         GhostBroker "ghost-broker" Trouble [Log History] => KraftBrokersFenced;
-        /// A controller is no voter and does not run, but is still registered, or among the
-        /// addresses that the command was given.
+        /// A stopped controller is not a voter, but is still registered or among the bootstrap
+        /// addresses.
         GhostRegistration "ghost-registration" Quorum [Voters];
-        /// A controller runs, but is no voter.
+        /// A running controller is not a voter.
         ControllerNotVoting "controller-not-voting" Quorum [Voters];
         /// The quorum has one or two voters, in a cluster of several brokers.
         FewVoters "few-voters" Cluster [Metadata Leader];
@@ -323,38 +321,38 @@ checks! {
         BrokerDemoted "broker-demoted" Safeguards [Log Leader];
         /// A broker is in `kraftd.trusted.disk.brokers`, so it may lead from a new disk.
         DisksTrusted "disks-trusted" Safeguards [Log Leader];
-        /// The cluster or a broker has 90 % of its limit of partitions.
+        /// The cluster or a broker has reached 90 % of its partition limit.
         PartitionLimit "partition-limit" Safeguards [Log Leader];
         /// A pattern of `kraftd.protected.topics` matches no topic.
         ProtectionUnused "protection-unused" Safeguards [Log Leader];
-        /// A key of kraftd's protections is set, and a voter runs Java.
+        /// A protection is configured, but a voter is a Java controller.
         IgnoredByJava "ignored-by-java" Safeguards [Log Voters];
-        /// The controller reaches no listener of a broker, so it cannot see a crash.
+        /// The controller reaches no listener of a broker, so it cannot detect a crash.
         CrashDetectionBlind "crash-detection-blind" Safeguards [Log Leader];
         /// A partition has several replicas, and the controller cannot query a broker.
         ComparisonBlind "comparison-blind" Safeguards [Log Leader];
         /// Replicas have no directory id, so the controller cannot recognize a replaced disk.
         DiskHoldBlind "disk-hold-blind" Safeguards [Log Leader] +Restarts;
-        /// Brokers ignore a dynamic setting with an invalid value, such as `log.retention.ms=60d`.
+        /// Brokers ignore a dynamic config with an invalid value, such as `log.retention.ms=60d`.
         SettingInvalid "setting-invalid" Settings [Log];
-        /// Brokers ignore a dynamic setting that only their files can have, such as
+        /// Brokers ignore a read-only config that is set dynamically, such as
         /// `log.retention.hours`.
         SettingNotDynamic "setting-not-dynamic" Settings [Log];
-        /// A dynamic value overrides a line in a broker's file.
+        /// A dynamic config overrides a broker's `server.properties`.
         SettingOverridden "setting-overridden" Settings [Settings];
-        /// A broker's file sets a key that the controller reads, such as `num.partitions`, and the
-        /// active controller has another value.
+        /// A broker sets a controller config, such as `num.partitions`, and the active controller
+        /// has another value.
         SettingMisplaced "setting-misplaced" Settings [Settings VoterSettings];
         /// A `kraftd.*` default blocks `kafka-configs.sh` of Kafka 3.9.
         ConfigsToolBlocked "configs-tool-blocked" Settings [Log];
         /// All log directories of a broker are cordoned.
         BrokerCordoned "broker-cordoned" Cluster [Log];
-        /// A migration from ZooKeeper waits, or is not finalized.
+        /// A migration from ZooKeeper is pending or not finalized.
         MigrationUnfinished "migration-unfinished" Cluster [Log];
-        /// kraftd has kept messages that Kafka's election would have erased, in the last 24 hours.
+        /// In the last 24 hours, kraftd elected a more complete replica than Kafka would have.
         RecentRescue "recent-rescue" Cluster [History] => KraftPartitionRescued;
-        /// In the last 24 hours, all replicas answered in a comparison, and none had more than
-        /// Kafka's choice.
+        /// In the last 24 hours, a comparison of all replicas confirmed the one that Kafka would
+        /// elect.
         RecentComparison "recent-comparison" Cluster [History];
         /// `__consumer_offsets` or `__transaction_state` was deleted in the last 24 hours; if the
         /// topic was older than the log, the advice appears only once the topic is created again.
