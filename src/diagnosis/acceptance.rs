@@ -63,7 +63,7 @@ fn rule(text: &str) -> Result<Rule, Failure> {
         .map_or((rest, None), |(name, target)| (name, Some(target)));
     let Some(check) = Check::named(name) else {
         return Err(FailureKind::Invalid.with(format!(
-            "'{}' is no check: use a name that `kraftd status` prints in brackets",
+            "'{}' is not a check: use a name that `kraftd status` prints in brackets",
             quote(name)
         )));
     };
@@ -136,7 +136,7 @@ impl Acceptance {
             let found = verdict.findings().iter().find(is_of_check)?;
             let why = match target {
                 _ if verdict.accepted().iter().any(|other| other.check == check) => return None,
-                _ if until.is_some_and(|end| end <= now) => "has ended",
+                _ if until.is_some_and(|end| end <= now) => "has expired",
                 Target::Topics(_) => "matches none of its topics; only * is a wildcard",
                 Target::Broker(_) if found.brokers.is_empty() => {
                     "names a broker, but the finding does not"
@@ -221,7 +221,7 @@ mod tests {
     #[test]
     fn mistake_is_refused_with_its_cause() {
         for (text, cause) in [
-            ("single-replicas", "is no check"),
+            ("single-replicas", "is not a check"),
             ("single-replica:", "write CHECK"),
             ("single-replica:scratch", "write CHECK"),
             ("single-replica:topic=", "write CHECK"),

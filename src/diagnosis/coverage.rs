@@ -17,7 +17,7 @@ const AREAS: [(&str, &[Need]); 6] = [
     ("replicas", &[Need::Metadata]),
     ("listeners", &[Need::Entrance]),
     ("disks", &[Need::Disks]),
-    ("some settings", &[Need::Settings, Need::TopicSettings]),
+    ("some configs", &[Need::Settings, Need::TopicSettings]),
 ];
 
 pub(super) struct Coverage {

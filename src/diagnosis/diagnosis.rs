@@ -164,15 +164,15 @@ fn overview(subject: &Subject<'_>) -> String {
     }
     let known = match leader {
         _ if facts.source.obstacle.is_none() => {
-            "Brokers and partitions are unknown: only a leader serves the metadata. The directory \
-             of a node has the last state, as in `kraftd status DIR`"
+            "Brokers and partitions are unknown: only a leader serves the metadata. To see the \
+             last state in a node's log directory, run `kraftd status DIR`"
                 .to_owned()
         }
         Some(leader) => leader,
         None => "The quorum is unknown, too".to_owned(),
     };
     match facts.brokers.is_empty() && !facts.answers.is_empty() {
-        true => known + ". With --bootstrap-server, a running broker tells what it knows.",
+        true => known + ". With --bootstrap-server, kraftd shows what a running broker knows.",
         false => known + ".",
     }
 }

@@ -185,21 +185,26 @@ fn without_progress_ms(status: &Status) -> Option<u64> {
 fn why_stale(source: &SourceState, now: Timestamp) -> Option<String> {
     let why = match (&source.error, source.idle_ms) {
         (Some(error), _) => format!(
-            "The source cannot be copied: {}",
+            "The followed log directory cannot be copied: {}",
             error.trim_end_matches('.')
         ),
-        (None, None) => "The source has not grown since this observer read it".to_owned(),
+        (None, None) => {
+            "The followed metadata log has not grown since this observer read it".to_owned()
+        }
         (None, Some(ms)) if ms > STALLED_MS => {
-            format!("The source has not grown for {}", duration(ms))
+            format!(
+                "The followed metadata log has not grown for {}",
+                duration(ms)
+            )
         }
         // A record from the future could hide any lag.
         (None, _) if source.newest.0.abs_diff(now.0) > STALLED_MS => {
-            "The source lags, or a clock is wrong".to_owned()
+            "The followed metadata log lags, or a clock is wrong".to_owned()
         }
         (None, _) => return None,
     };
     Some(format!(
-        "{why}; its newest record is of {}.",
+        "{why}; its newest record is from {}.",
         clock(source.newest, now)
     ))
 }
@@ -231,7 +236,7 @@ fn why_unreachable(status: &Status) -> Option<String> {
         _ if !status.is_voter() => None,
         Reachability::Confirmed => None,
         Reachability::Unknown => {
-            Some("No other voter has connected and logged in to this node yet.".to_owned())
+            Some("No other voter has connected and authenticated to this node yet.".to_owned())
         }
         Reachability::Failed(reason) => {
             Some(format!("Other voters cannot reach this node: {reason}."))

@@ -18,8 +18,8 @@ const HOLD_MS: u64 = 120_000;
 /// For so long after an election, the voters' views of each other can differ.
 const ELECTION_MS: u64 = 10_000;
 
-const ADVICE: &str = "The problem has returned within 2 minutes, so it counts until it has stayed \
-    away that long. Look for the cause in the node's log.";
+const ADVICE: &str = "The problem recurred within 2 minutes, so it is reported until it has been \
+    absent for that long. Look for the cause in the node's log.";
 
 /// The problems that a running node has seen lately, by node and name of the check.
 #[derive(Default)]

@@ -260,10 +260,10 @@ fn is_host_name(acl: &Acl) -> bool {
 /// Why an entry that looks as if it matched the resource `name` does not.
 fn mistake(acl: &Acl, name: &str) -> Option<&'static str> {
     if acl.is_about(name) {
-        return is_host_name(acl).then_some("its host is no IP address");
+        return is_host_name(acl).then_some("its host is not an IP address");
     }
     let (start, _) = acl.resource_name.split_once('*')?;
-    let why = "* is no pattern, except as a whole literal name";
+    let why = "* is a wildcard only as a whole literal name";
     name.starts_with(start.trim_end_matches('.')).then_some(why)
 }
 
@@ -338,7 +338,7 @@ impl Question<'_> {
         };
         let mut wider = self.of_other(self.operation, Resource::Cluster, evidence);
         let operation = operation_name(self.operation.code());
-        let rule = format!("{operation} on the cluster permits it for every topic.");
+        let rule = format!("{operation} on the cluster permits this for every topic.");
         if wider.allowed == Some(false) || wider.reason == own.reason && wider.notes == own.notes {
             return own;
         }

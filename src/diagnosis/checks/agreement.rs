@@ -46,7 +46,7 @@ pub fn with_authorizer(facts: &ClusterFacts, wanted: bool) -> Nodes {
 pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let min_isr = (
         MIN_ISR,
-        "The leader's value counts for a topic without its own; kraftd uses the highest.",
+        "A topic without an override uses its leader's value; kraftd assumes the highest.",
     );
     let keys = SHARED.into_iter().chain([min_isr]);
     let differing = keys.filter_map(|(key, result)| difference(subject, key, result));
@@ -72,7 +72,8 @@ fn authorizer(subject: &Subject<'_>) -> Option<Finding> {
         "The cluster has ACLs, but controller {} has no authorizer.",
         open.controllers.first().filter(|_| is_doubtful)?
     );
-    let advice = "Check that the brokers have one. With --bootstrap-server, kraftd does that.";
+    let advice = "Check that the brokers have an authorizer, or pass --bootstrap-server so that \
+        kraftd checks it.";
     Some(Finding::advice(Check::SettingDiffers, text, advice))
 }
 
@@ -96,11 +97,12 @@ fn difference(subject: &Subject<'_>, key: &str, result: &str) -> Option<Finding>
         .iter()
         .map(|(value, nodes)| format!("{} at {}", quote(value), examples(nodes, nodes.len())));
     let text = format!(
-        "The nodes differ in {key}: {}.",
+        "The nodes have different values for {key}: {}.",
         Vec::from_iter(parts).join("; ")
     );
     let advice = format!(
-        "{result} Put the same line into all files, and restart the changed nodes one at a time."
+        "{result} Set the same value in server.properties on all nodes, and restart the changed \
+         nodes one at a time."
     );
     (groups.len() > 1).then(|| Finding::advice(Check::SettingDiffers, text, &advice))
 }
@@ -113,8 +115,9 @@ fn stray_authorizer(brokers: &[i32]) -> Finding {
         brokers_have(brokers)
     );
     let advice = format!(
-        "If the cluster shall have no ACLs, remove {AUTHORIZER} there, and restart. Otherwise set \
-         it on the controllers, and add the clients' ACLs before you change the other brokers."
+        "If the cluster is not meant to use ACLs, remove {AUTHORIZER} from these brokers and \
+         restart them. Otherwise set it on the controllers, and add the clients' ACLs before you \
+         change the other brokers."
     );
     Finding {
         brokers: brokers.to_vec(),
@@ -131,8 +134,8 @@ fn missing_authorizer(brokers: &[i32], controllers: &[i32]) -> Option<Finding> {
             brokers_have(brokers)
         ),
         (total, _) => format!(
-            "{} {} {} no authorizer, unlike other nodes. While such a controller leads, any user \
-             can delete topics, and no ACL can change.",
+            "{} {} {} no authorizer, unlike other nodes. While such a controller is active, any \
+             user can delete topics, and no ACL can change.",
             form(total, "Controller", "Controllers"),
             examples(controllers, total),
             form(total, "has", "have")
@@ -140,9 +143,9 @@ fn missing_authorizer(brokers: &[i32], controllers: &[i32]) -> Option<Finding> {
     };
     let advice = format!(
         "Copy {AUTHORIZER}, super.users and allow.everyone.if.no.acl.found from the other nodes, \
-         and restart the changed ones one at a time. The users of all nodes need CLUSTER_ACTION, \
-         or an entry in super.users. kraftd has only Kafka's StandardAuthorizer; another class \
-         needs Java's controllers."
+         and restart the changed ones one at a time. The principals of all nodes need \
+         CLUSTER_ACTION, or an entry in super.users. kraftd supports only Kafka's \
+         StandardAuthorizer; any other class needs Java controllers."
     );
     Some(Finding {
         brokers: brokers.to_vec(),
@@ -163,9 +166,9 @@ pub fn shared_id(voter: &Member, observers: &[Member]) -> Option<Finding> {
          directory id {}.",
         base64url(other.key.directory)
     );
-    let advice = "Keep the voter, which works. Brokers and controllers need different ids: \
-                  replace the other process by one with a free id. If that process is a broker, \
-                  move its replicas first.";
+    let advice = "Keep the voter running. Brokers and controllers need different ids: replace the \
+                  other process with one that has an unused id. If that process is a broker, \
+                  reassign its replicas first.";
     Some(Finding {
         controller: Some(id.0),
         ..Finding::new(Check::SharedId, Severity::Degraded, text, advice)

@@ -22,8 +22,8 @@ use crate::remedies::{Action, Remedy};
 /// this time does that suggest a change of `process.roles`.
 const ROLE_CHANGE_MS: u64 = 5 * 60_000;
 
-const GHOST_ADVICE: &str = "It has no replicas, but can get new ones and block upgrades. If it was \
-    retired, unregister it:";
+const GHOST_ADVICE: &str = "The broker has no replicas, but it can be assigned new ones and can \
+    block upgrades. If it was retired, unregister it:";
 const DEAD_FOR_GOOD: &str = "docs/guide/emergencies.md#a-broker-is-dead-for-good";
 
 pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &Lists) -> Finding {
@@ -83,7 +83,7 @@ fn outage(subject: &Subject<'_>, id: i32, text: String) -> Finding {
     if let Some((starts, since)) = subject.restarts(id) {
         let since = clock(since, subject.now);
         advice +=
-            &format!("It has started {starts} times since {since}: its log says why it ends. ");
+            &format!("It has started {starts} times since {since}: its log says why it exits. ");
         actions.push(Action::Inspect(id));
     }
 
@@ -120,10 +120,14 @@ fn next_step(subject: &Subject<'_>, id: i32) -> String {
 
     // A starting broker opens its ports only after its unfencing.
     if subject.is_starting(id) {
-        return format!("Wait for {name}. If this lasts, check that it still runs.");
+        return format!(
+            "Wait for {name} to start. If that takes long, check that it is still running."
+        );
     }
     if subject.has_process(id) {
-        return format!("A process with this id calls the controllers: read the log of {name}.");
+        return format!(
+            "A process with this id is still contacting the controllers: read the log of {name}."
+        );
     }
 
     // The controller notes a crash after it has found the broker's port closed.
@@ -132,11 +136,11 @@ fn next_step(subject: &Subject<'_>, id: i32) -> String {
     match subject.facts.port(id) {
         Some(PortSymptom::Silent) => format!(
             "The port of {name} accepts connections, but does not respond. Check its log, garbage \
-             collection and disks, and any proxy or firewall before it."
+             collection and disks, and any proxy or firewall in front of it."
         ),
         Some(PortSymptom::Unreachable) if !has_ended => format!(
-            "No connection to {name} succeeds. Check that its machine runs, and its host name, the \
-             network and firewalls."
+            "No connection to {name} succeeds. Check that its host is up, then DNS, the network \
+             and firewalls."
         ),
         None if !has_ended => format!("If {name} has stopped, start it. Its log has the cause."),
         _ => format!("Start {name}. If it does not return, read its log."),
@@ -149,14 +153,16 @@ fn obstacle(subject: &Subject<'_>, id: i32) -> Option<String> {
     let node = NodeId(id);
     if quorum.refused.contains(&node) || quorum.has_note(node, NoteKind::Refused) {
         return Some(
-            "The controller has refused its process; another finding says why.".to_owned(),
+            "The controller has refused this broker's process; another finding says \
+             why."
+                .to_owned(),
         );
     }
 
     if runs_only_as_controller(subject, id) {
         return Some(format!(
-            "Node {id} runs as a controller: if it has lost its broker role, drain it with `kraftd \
-             plan --drain {id}`, and unregister the broker."
+            "Node {id} is running as a controller: if its broker role was removed, drain it with \
+             `kraftd plan --drain {id}`, and unregister the broker."
         ));
     }
 

@@ -24,7 +24,7 @@ pub(crate) fn connect(subject: &Subject<'_>, findings: &mut [Finding]) {
         {
             cause.severity = cause.severity.min(other.severity);
             if cause.check.has(Trait::Explains) && is_guess(subject, other) {
-                other.advice = format!("Mend the cause ({}) first, and look again.", cause.check);
+                other.advice = format!("Fix the cause ({}) first, then check again.", cause.check);
                 other.remedies.clone_from(&cause.remedies);
             }
         }
@@ -57,7 +57,7 @@ fn is_guess(subject: &Subject<'_>, finding: &Finding) -> bool {
 pub(super) fn possible_causes(subject: &Subject<'_>, id: i32, is_down: bool) -> String {
     let mut sentences = Vec::from_iter(subject.facts.filled_disk(id).map(|disk| {
         format!(
-            "Its disk with {} was {} % full at the last look, so enlarge that volume first. ",
+            "Its disk with {} was {} % full at the last check, so enlarge that volume first. ",
             list(&disk.paths),
             disk.percent()
         )
@@ -71,8 +71,8 @@ pub(super) fn possible_causes(subject: &Subject<'_>, id: i32, is_down: bool) -> 
             ..*subject
         })
         .map(|_| {
-            "Just before, new producers flooded the brokers, which can fill a heap: stop that \
-         application first. "
+            "Just before the failure, new producers flooded the brokers, which can exhaust the \
+         heap: stop that application first. "
                 .to_owned()
         }),
     );
@@ -82,8 +82,8 @@ pub(super) fn possible_causes(subject: &Subject<'_>, id: i32, is_down: bool) -> 
     });
     sentences.extend(refusals.max_by_key(|refusal| refusal.count).map(|refusal| {
         format!(
-            "Until {}, controller {} has refused a client at {}: {}. If that is this broker, mend \
-             that first. ",
+            "Until {}, controller {} kept refusing a client at {}: {}. If that client is this \
+             broker, fix that first. ",
             clock(refusal.last, subject.now),
             refusal.controller,
             refusal.attempt.address,

@@ -29,12 +29,14 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let replicas = (
         Check::ReplicaSkew,
         "Replicas",
-        "`kraftd plan --balance` plans the moves that even them out. These are counts, not bytes.",
+        "`kraftd plan --balance` plans the reassignments that even them out. It balances replica \
+         counts, not bytes.",
     );
     let leaders = (
         Check::LeaderSkew,
         "Preferred leaders",
-        "`kraftd plan --balance` plans a new order of the replicas, and moves if those are uneven.",
+        "`kraftd plan --balance` plans a new replica order, and also reassigns replicas if their \
+         counts are uneven.",
     );
     let found = [
         missing_racks(subject),
@@ -89,7 +91,10 @@ fn missing_listener(subject: &Subject<'_>) -> Option<Finding> {
     let lacking = lacking.filter(|it| !it.1.is_empty());
     let (name, brokers) = lacking.min_by_key(|it| it.1.len())?;
     let (who, name) = (brokers_have(&brokers), quote(name));
-    let text = format!("{who} no listener {name}, so its clients cannot use the leaders there.");
+    let text = format!(
+        "{who} no listener {name}, so clients of that listener cannot reach the \
+        partitions led there."
+    );
     let advice = "Unless the listener is being added or removed, give all brokers the same names \
                   in listeners and advertised.listeners.";
     Some(Finding {
@@ -193,7 +198,7 @@ fn not_preferred(subject: &Subject<'_>) -> Option<Finding> {
     };
     let (ending, remedies) = match sick.iter().copied().find(is_displaced) {
         Some(id) => (
-            format!("An election now can make the sick broker {id} lead."),
+            format!("A preferred leader election now could make the sick broker {id} a leader."),
             Vec::new(),
         ),
         None => (
@@ -212,7 +217,7 @@ fn not_preferred(subject: &Subject<'_>) -> Option<Finding> {
 fn few_voters(subject: &Subject<'_>) -> Option<Finding> {
     let voters = subject.quorum().voters.len();
     let text = format!(
-        "The quorum has {}, so it stops with any one controller.",
+        "The quorum has {}, so it cannot tolerate the loss of any controller.",
         count(voters, "voter")
     );
     let advice = "Run three controllers, and add the new ones as voters.";
@@ -224,8 +229,9 @@ fn few_voters(subject: &Subject<'_>) -> Option<Finding> {
 fn guard_off(subject: &Subject<'_>) -> Option<Finding> {
     let all = own::place(subject.image(), SHUTDOWN_GUARD);
     let text =
-        format!("A default of all brokers turns the shutdown guard off: {SHUTDOWN_GUARD}=0.");
-    let advice = "After the maintenance, let the controllers' files count again:";
+        format!("A cluster-wide dynamic config turns the shutdown guard off: {SHUTDOWN_GUARD}=0.");
+    let advice =
+        "After the maintenance, remove it so that the controllers' static config applies again:";
     (own::stored(subject.image(), SHUTDOWN_GUARD)? == "0").then(|| Finding {
         remedies: vec![Action::DeleteConfigs(all, vec![SHUTDOWN_GUARD.to_owned()]).into()],
         ..Finding::advice(Check::GuardOff, text, advice)
@@ -237,7 +243,7 @@ fn cordoned(subject: &Subject<'_>) -> Option<Finding> {
     let brokers = Vec::from_iter(all.filter(|it| !it.has_uncordoned_dir()).map(|it| it.id.0));
     let who = (!brokers.is_empty()).then(|| brokers_have(&brokers))?;
     let text = format!("{who} only cordoned log directories, which get no new replicas.");
-    let advice = "Unless the directories are about to leave, remove cordoned.log.dirs.";
+    let advice = "Unless you are about to retire these directories, remove cordoned.log.dirs.";
     Some(Finding {
         brokers,
         ..Finding::advice(Check::BrokerCordoned, text, advice)
@@ -258,7 +264,7 @@ fn migration(subject: &Subject<'_>) -> Option<Finding> {
 /// Brokers create such a topic again, empty, so nothing else shows the loss.
 fn deleted_internal_topics(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     const RESULTS: [&str; INTERNAL.len()] = [
-        "Groups have lost their offsets, and continue at auto.offset.reset",
+        "Consumer groups have lost their offsets, and resume according to auto.offset.reset",
         "Open transactions can hang, and block consumers with read_committed",
     ];
     let all = INTERNAL.into_iter().zip(RESULTS);
@@ -301,7 +307,8 @@ fn restarting(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
             "Broker {id} has started {starts} times since {}.",
             clock(time, subject.now)
         );
-        let advice = "Unless you restarted it, its log or its platform says why it ends.";
+        let advice =
+            "Unless you restarted it, check its log or its service manager to see why it exits.";
         Some(Finding {
             since: Some(Since::exactly(time)),
             ends_with_since: true,

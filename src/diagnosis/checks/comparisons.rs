@@ -23,9 +23,9 @@ pub(super) fn of_loading_broker(subject: &Subject<'_>, finding: &Finding) -> Opt
         subject.is_starting(id) && !finding.remedies.contains(&Action::StopBroker(id).into());
     (finding.check == Check::BrokerDown && is_awaited && is_loading).then(|| {
         format!(
-            "Broker {id} may still load its logs: read its log. By default, an election waits for \
-             up to 5 minutes, and only while that process runs. Before you restart it, see \
-             docs/guide/power-cut.md#extend-the-wait."
+            "Broker {id} may still be loading its partitions: check its log. By default, the \
+             election waits for up to 5 minutes, and only while that process is running. Before \
+             you restart it, see docs/guide/power-cut.md#extend-the-wait."
         )
     })
 }
@@ -35,12 +35,12 @@ pub(super) fn awaited(subject: &Subject<'_>) -> String {
     let is_active = |id: &NodeId| subject.image().broker(*id).is_some_and(Broker::is_active);
     let all = subject.notes(NoteKind::Awaited).map(|noted| noted.broker);
     let (running, fenced): (Vec<_>, Vec<_>) = all.partition(is_active);
-    let groups = [("the answer", running), ("the start", fenced)].into_iter();
+    let groups = [("a response from", running), ("the start of", fenced)].into_iter();
     let groups = groups
         .filter(|(_, ids)| !ids.is_empty())
         .map(|(what, ids)| {
             let noun = form(ids.len(), "broker", "brokers");
-            format!("for {what} of {noun} {}", examples(&ids, ids.len()))
+            format!("for {what} {noun} {}", examples(&ids, ids.len()))
         });
     match Vec::from_iter(groups).join(", and ") {
         none if none.is_empty() => none,
@@ -74,7 +74,10 @@ fn ended(subject: &Subject<'_>, doubt: Option<Doubt>) -> Option<Finding> {
             Check::PossibleLoss,
             "may have lost messages in an election, because",
         ),
-        None => (Check::RecentComparison, "had a doubtful election in which"),
+        None => (
+            Check::RecentComparison,
+            "had an election after an unclean shutdown, in which",
+        ),
     };
     let text = format!(
         "{} {what} {}: {}.",
@@ -83,23 +86,23 @@ fn ended(subject: &Subject<'_>, doubt: Option<Doubt>) -> Option<Finding> {
         examples(&partitions, total)
     );
     let meaning = match doubt {
-        None => "A message that all replicas had lost stays lost.",
+        None => "Messages that all replicas had already lost cannot be recovered.",
         Some(Doubt::NoProof) => {
-            "The other replica has dropped what the leader lacked, which may have been only \
-             unacknowledged writes. Tell the owners of the topics."
+            "The other replica has truncated the messages that the new leader lacked; they may all \
+             have been unacknowledged. Tell the owners of the topics."
         }
         Some(Doubt::NoAnswer) => {
             "Tell the owners of the topics. `kraftd protections` shows whether the controller can \
              query the brokers."
         }
         Some(Doubt::Down) => {
-            "No replica that ran had more. A replica that returns later drops what the leader \
-             lacks. Tell the owners of the topics."
+            "No running replica had more messages. A replica that returns later truncates any \
+             messages that the leader lacks. Tell the owners of the topics."
         }
     };
     let advice = format!(
-        "In the last one, of {topic}-{} at {}, {last}. {meaning} `kraftd history --topic {topic}` \
-         lists the elections.",
+        "In the latest election, for {topic}-{} at {}, {last}. {meaning} `kraftd history --topic \
+         {topic}` lists the elections.",
         last.partition,
         clock(newest.time, subject.now)
     );
@@ -133,12 +136,13 @@ fn transactions(subject: &Subject<'_>) -> Option<Finding> {
     }
 
     let text = format!(
-        "Transactions may hang or be incomplete after a doubtful election; the last was at {}.",
+        "Transactions may hang or be incomplete after an unclean election or an election after an \
+         unclean shutdown; the latest was at {}.",
         clock(time, subject.now)
     );
     let advice = "Before the transactional producers return, follow \
-        docs/guide/power-cut.md#free-hanging-transactions. This line stays for 24 hours, because \
-        the metadata does not show the result.";
+        docs/guide/power-cut.md#free-hanging-transactions. This finding stays for 24 hours, \
+        because the metadata does not show whether any transaction hangs.";
     Some(Finding {
         since: Some(Since::exactly(time)),
         ends_with_since: true,

@@ -48,7 +48,7 @@ fn timers(subject: &Subject<'_>) -> Option<Finding> {
         intervals.first()?
     );
     let advice = "A session must last for several heartbeats: the defaults are 2000 and 9000. \
-                  Correct one of the two keys, and restart the changed nodes one at a time.";
+                  Correct one of the two configs, and restart the changed nodes one at a time.";
     Some(problem(Check::SettingConflict, brokers, text, advice))
 }
 
@@ -102,7 +102,7 @@ fn listeners(subject: &Subject<'_>) -> Option<Finding> {
     let lacking = lacking.filter(|(_, brokers)| !brokers.is_empty());
     let (wanted, brokers) = lacking.min_by_key(|(_, brokers)| brokers.len())?;
     let text = format!(
-        "{} no listener {}, over which other brokers replicate.",
+        "{} no listener {}, which other brokers use for replication.",
         brokers_have(&brokers),
         describe(wanted)
     );
@@ -129,10 +129,11 @@ fn no_replication(subject: &Subject<'_>) -> Option<Finding> {
     }
     let shared = subject.replication_endpoint(brokers[0]).map(describe);
     let advice = format!(
-        "The brokers share the listener {}. Check its login, its certificates and its advertised \
-         addresses, and that the brokers' user has CLUSTER_ACTION. ReplicaFetcher logs the error.",
+        "The brokers share the listener {}. Check its credentials, certificates and advertised \
+         addresses, and that the brokers' principal has CLUSTER_ACTION. Look for ReplicaFetcher \
+         errors in the brokers' logs.",
         shared.as_deref().unwrap_or("of inter.broker.listener.name")
     );
-    let text = "Replication stalls at every broker.".to_owned();
+    let text = "Replication is stalled on every broker.".to_owned();
     Some(problem(Check::ReplicationBroken, brokers, text, &advice))
 }

@@ -34,24 +34,24 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32) -> Option<Finding> {
         .and_then(|leader| leader.endpoints.first())
         .map(|endpoint| Replica::address(&endpoint.host, endpoint.port));
     let advice = match address {
-        _ if quorum.refused.contains(&node) => "The controller has refused its process; another \
-            finding says why."
+        _ if quorum.refused.contains(&node) => "The controller has refused this broker's process; \
+            another finding says why."
             .to_owned(),
         _ if quorum
             .last_fetch(node)
             .is_some_and(|(_, ms)| ms <= STOP_EVIDENCE_MS) =>
         {
-            "It fetches the metadata, but its heartbeats fail. Unless it returns within seconds, \
-             read its log, and restart it."
+            "The broker fetches metadata, but its heartbeats fail. Unless it returns within \
+             seconds, read its log, and restart it."
                 .to_owned()
         }
         Some(address) if !line.is_empty() && !line.contains(&address) => format!(
-            "Its file has {line}, but the active controller is at {address}. If that controller \
-             is missing there, list all controllers, and restart the broker. Otherwise check the \
-             network between both."
+            "Its server.properties has {line}, but the active controller is at {address}. If that \
+             controller is missing there, list all controllers, and restart the broker. Otherwise \
+             check the network between the two."
         ),
-        _ => "Check the network from the broker to the controllers, their host names and its \
-              login. Its log has the error."
+        _ => "Check the network from the broker to the controllers, their host names, and the \
+              broker's credentials. Its log has the error."
             .to_owned(),
     };
     let since = subject
@@ -59,7 +59,7 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32) -> Option<Finding> {
         .broker_state(id)
         .map(|(time, _)| Since::exactly(time));
     let text = format!(
-        "Broker {id} runs, but does not reach the active controller, and is fenced{}.",
+        "Broker {id} is running, but cannot reach the active controller, and is fenced{}.",
         Since::clause(since, subject.now)
     );
     Some(Finding {

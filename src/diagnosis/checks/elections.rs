@@ -69,14 +69,14 @@ pub(super) fn unclean(subject: &Subject<'_>) -> Option<Finding> {
     let ends_with_since = outcome.is_none();
     let outcome = outcome.map_or_else(String::new, |clause| format!(", in which {clause}"));
     let text = format!(
-        "{} had an unclean election, which can lose acknowledged messages; the last was that of \
+        "{} had an unclean election, which can lose acknowledged messages; the latest was for \
          {topic}-{index} at {}{outcome}.",
         count(found.len(), "topic"),
         clock(last.time, subject.now)
     );
     let advice = format!(
-        "`kraftd history --topic {topic}` lists them. The return of a crashed last replica counts \
-         as one. Tell the owners of the topics."
+        "`kraftd history --topic {topic}` lists the elections. Re-electing the last in-sync \
+         replica after its crash also counts as unclean. Tell the owners of the topics."
     );
     let finding = Finding {
         ends_with_since,
@@ -109,15 +109,16 @@ pub(super) fn emptied(subject: &Subject<'_>) -> Option<Finding> {
         DirectoryLoss::Possible => "may have started",
     };
     let text = format!(
-        "{} had a partition whose only replica {started} in another log directory; the last was \
-         {topic}-{} at {}. Unless its files are there, such a partition has lost all messages.",
+        "{} had a partition whose only replica {started} in another log directory; the latest was \
+         {topic}-{} at {}. Unless its segments were copied there, such a partition has lost all \
+         messages.",
         count(found.len(), "topic"),
         last.election.partition,
         clock(last.time, subject.now)
     );
     let advice = format!(
-        "`kraftd history --topic {topic}` lists them. If their offsets begin at 0 again, keep the \
-         old volume, which has the only copy, and tell the owners of the topics."
+        "`kraftd history --topic {topic}` lists the partitions. If their offsets begin at 0 again, \
+         keep the old volume, which has the only copy, and tell the owners of the topics."
     );
     let finding = Finding::advice(Check::PartitionEmptied, text, &advice);
     Some(with_topics(subject, &found, finding))
@@ -128,8 +129,8 @@ pub(super) fn rescued(subject: &Subject<'_>) -> Option<Finding> {
     let last = found.first()?;
     let (topic, rescue) = (last.topic.name(), last.election);
     let text = format!(
-        "{} had a rescue, which keeps messages that Kafka's election would have erased; the last \
-         was that of {topic}-{} at {}: {}.",
+        "In {}, kraftd elected a more complete replica, and so kept messages that Kafka's election \
+         would have erased; the latest was {topic}-{} at {}: {}.",
         count(found.len(), "topic"),
         rescue.partition,
         clock(last.time, subject.now),
@@ -141,13 +142,14 @@ pub(super) fn rescued(subject: &Subject<'_>) -> Option<Finding> {
     };
     let consequence = match found.iter().any(|one| one.election.is_unclean) {
         true => {
-            " So an unclean rescue may still have lost messages: tell the owners of the topics."
+            " Some of these elections were unclean, so they may still have lost messages: tell the \
+             owners of the topics."
         }
         false => "",
     };
     let advice = format!(
-        "`kraftd history --topic {topic}` lists them. The log of broker {} {cause}. A rescue \
-         cannot keep a message that none of the answering replicas had.{consequence}",
+        "`kraftd history --topic {topic}` lists the elections. The log of broker {} {cause}. \
+         kraftd cannot keep a message that none of the responding replicas had.{consequence}",
         rescue.choice.broker
     );
     let finding = Finding::advice(Check::RecentRescue, text, &advice);

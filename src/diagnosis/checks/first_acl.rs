@@ -25,8 +25,9 @@ pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
         examples(&Vec::from_iter(&principals), principals.len())
     );
     let advice = "Before you add such an ACL, put the principals of all brokers and controllers \
-                  into super.users of every node, and restart the nodes one at a time. Clients \
-                  without a login are User:ANONYMOUS too, so give such nodes a login first.";
+                  into super.users of every node, and restart the nodes one at a time. Every \
+                  unauthenticated client is User:ANONYMOUS, so first give credentials to any node \
+                  with that principal.";
     Some(Finding {
         brokers,
         ..Finding::advice(Check::SuperUserMissing, text, advice)

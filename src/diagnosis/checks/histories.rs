@@ -22,32 +22,32 @@ pub fn stopped_voter(
     topics: Option<usize>,
     has_java_voter: bool,
 ) -> Option<Finding> {
-    let give_up = "To give it up while the other voters have a leader, stop the voter, move its \
-                   __cluster_metadata-0 away, and start it. If they have none, see \"Two \
+    let give_up = "To discard this log while the other voters have a leader, stop the voter, move \
+                   its __cluster_metadata-0 away, and start it. If they have no leader, see \"Two \
                    histories\" in docs/recovery.md.";
     let choice = format!(
         "Compare this log with those of the leader and of a broker, with `kraftd diff DIR DIR`. To \
          keep it, follow \"Lost majority\" in docs/guide/emergencies.md with this directory as the \
-         source; the leader's history is then lost. {give_up}"
+         source; the leader's metadata log is then lost. {give_up}"
     );
     let advice = match split.halt_scope {
         HaltScope::Quorum if has_java_voter => format!(
-            "Java voters do not stop for that. Restart no broker now: a broker that starts renames \
-             the partitions that the leader lacks to *-stray, and this log may be the only copy of \
-             their metadata. {choice}"
+            "Java controllers do not stop for such a conflict. Restart no broker now: a broker \
+             that starts renames the partitions that the leader lacks to *-stray, and this log may \
+             be the only copy of their metadata. {choice}"
         ),
         HaltScope::Quorum => return None,
         HaltScope::Undecided => {
-            "Within seconds, it decides whether the other voters must stop too.".to_owned()
+            "Within seconds, this voter decides whether the other voters must stop too.".to_owned()
         }
         HaltScope::Voter if topics == Some(0) => format!(
-            "No broker has replicas in that history, so the other voters continue. `kraftd diff \
-             DIR DIR` shows what else this log has. {give_up}"
+            "This log assigns no replicas to any broker, so the other voters continue. `kraftd \
+             diff DIR DIR` shows what else this log has. {give_up}"
         ),
         HaltScope::Voter => format!(
-            "Its brokers have started in the leader's history, so the other voters continue. A \
-             broker that starts renames the partitions that the leader lacks to *-stray, and this \
-             log may be the only copy of their metadata. {choice}"
+            "The brokers in this log have since started with the leader's metadata, so the other \
+             voters continue. A broker that starts renames the partitions that the leader lacks to \
+             *-stray, and this log may be the only copy of their metadata. {choice}"
         ),
     };
     let topics = topics.map(|topics| format!(" with {}", count(topics, "topic")));
@@ -72,16 +72,16 @@ pub fn finding(split: HistoryConflict, side: impl Fn(NodeId) -> Option<Side>) ->
         None => format!("For voter {id}, run `kraftd state` on its directory."),
     });
     let start = match split.kept {
-        Some(id) => format!("The history of voter {id} was chosen, but not on all voters."),
-        None => "Choose the voter whose history stays; the other history is lost. The longer log \
-                 may have less metadata: compare them with `kraftd diff DIR DIR`."
+        Some(id) => format!("The metadata log of voter {id} was chosen, but not on all voters."),
+        None => "Choose the voter whose metadata log to keep; the other log is lost. The longer \
+                 log may have less metadata: compare them with `kraftd diff DIR DIR`."
             .to_owned(),
     };
     let advice = format!(
-        "{start} A broker that follows the lost history must stop first, and loses the partitions \
-         that the chosen one lacks: see \"Two histories\" in docs/recovery.md. Then, if all voters \
-         run kraftd, restart each with the same value, which begins with the id of the chosen \
-         voter, in {} or in this option:",
+        "{start} A broker that follows the discarded log must be stopped first, and loses the \
+         partitions that the chosen log lacks: see \"Two histories\" in docs/recovery.md. Then, if \
+         all voters run kraftd, restart each one with the same value in {} or in the option below. \
+         The value begins with the id of the chosen voter:",
         Choice::VARIABLE
     );
     let choices = split.choices().into_iter();

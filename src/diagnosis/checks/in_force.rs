@@ -94,7 +94,7 @@ fn warning(undecided: &[&Difference]) -> String {
         }
     });
     format!(
-        " Decide yourself where a correction could erase messages: {}.",
+        " Correcting these configs could delete messages, so you must decide: {}.",
         Vec::from_iter(changes).join("; ")
     )
 }
@@ -122,7 +122,7 @@ fn topic_finding(image: &Image, topic: &str, all: &[(i32, &Difference)]) -> Find
     let examples_by_key = BTreeMap::from_iter(all.iter().map(|(_, own)| (&own.key, *own)));
     let differences = Vec::from_iter(examples_by_key.into_values());
     let text = format!(
-        "{} {} {} other settings to topic {} than the metadata has: {}.",
+        "{} {} {} configs to topic {} that differ from the metadata: {}.",
         form(brokers.len(), "Broker", "Brokers"),
         examples(&brokers, brokers.len()),
         form(brokers.len(), "applies", "apply"),
@@ -148,11 +148,11 @@ fn topic_finding(image: &Image, topic: &str, all: &[(i32, &Difference)]) -> Find
     }
 
     let mut advice = if by_key.is_empty() {
-        "Give the config another value that keeps at least as many messages, with \
-         kafka-configs.sh, and then the right one."
+        "With kafka-configs.sh, set the config to a temporary value that retains at least as many \
+         messages, and then to the intended value."
     } else {
-        "A broker can inherit the configs of a deleted topic of that name, and a short retention \
-         then erases messages."
+        "A broker can inherit the configs of a deleted topic with the same name; an inherited \
+         short retention then deletes messages."
     }
     .to_owned();
     advice += &warning(&undecided);
@@ -227,7 +227,7 @@ fn broker_finding(subject: &Subject<'_>, id: i32, mut all: Vec<&Difference>) -> 
     let image = subject.image();
     all.sort_by_key(|own| step(own).is_none());
     let text = format!(
-        "Broker {id} applies other settings than the metadata has: {}.",
+        "Broker {id} applies configs that differ from the metadata: {}.",
         clauses(&all)
     );
 
@@ -246,8 +246,8 @@ fn broker_finding(subject: &Subject<'_>, id: i32, mut all: Vec<&Difference>) -> 
 }
 
 fn fix_refusal(id: i32, all: &[&Difference]) -> (String, Vec<Remedy>) {
-    let mut advice = "A broker that refuses one dynamic config applies none, so the retention in \
-                      its server.properties can erase messages."
+    let mut advice = "A broker that rejects one dynamic config applies none of them, so the \
+                      retention in its server.properties can delete messages."
         .to_owned();
 
     // The end of the refusal applies all of these configs.
@@ -266,9 +266,9 @@ fn fix_refusal(id: i32, all: &[&Difference]) -> (String, Vec<Remedy>) {
 
     let entries = Vec::from_iter(steps.iter().map(|(key, value)| format!("{key}={value}")));
     advice += &format!(
-        " One change may only double or halve a number of threads, so this broker accepts {}. Go \
-         on to the metadata's values in such steps, and put them into its server.properties, or \
-         the next restart repeats the refusal",
+        " One change can at most double or halve a thread count, so this broker accepts {}. \
+         Continue in such steps until you reach the values in the metadata. Also put them into its \
+         server.properties, or the broker rejects them again at its next restart",
         entries.join(",")
     );
     if !undecided.is_empty() {
@@ -286,7 +286,7 @@ fn remove_again(subject: &Subject<'_>, id: i32, all: &[&Difference]) -> (String,
     let image = subject.image();
     let (undecided, harmless): (Vec<_>, Vec<_>) = all.iter().partition(|own| own.needs_decision());
     let mut advice = "After a restart, a broker can get a removed config back from its metadata \
-                      snapshot. A second removal with kafka-configs.sh reaches it."
+                      snapshot. To fix that, delete the config again with kafka-configs.sh."
         .to_owned();
     advice += &warning(&undecided);
 

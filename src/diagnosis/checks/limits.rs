@@ -60,8 +60,8 @@ fn impossible_topic(
         count(total, "broker")
     );
     let advice = format!(
-        "They cannot create {topic}. Add brokers, or lower the value in the brokers' files and \
-         restart them."
+        "They cannot create {topic}. Add brokers, or lower the value in server.properties and \
+         restart the brokers."
     );
     let is_wanted = !check.is_advice() || subject.scope == Scope::Cluster;
     is_wanted.then(|| Finding::of(check, text, &advice))
@@ -135,11 +135,11 @@ fn small_limit(subject: &Subject<'_>) -> Option<Finding> {
     let text = format!("{owner} {key}={value}, which rejects almost every write.");
     let cure = match line.stored_at {
         Some(_) => "Set a larger value, or remove this one:",
-        None => "Correct the file, and restart the broker.",
+        None => "Correct server.properties, and restart the broker.",
     };
     let advice = format!(
-        "The unit is bytes, and the limit applies to each topic without one of its own, also to \
-         the offsets of consumer groups. {cure}"
+        "The unit is bytes, and the limit applies to each topic without an override, including \
+         __consumer_offsets. {cure}"
     );
     let removal = line
         .stored_at
@@ -159,7 +159,7 @@ fn refused_value(subject: &Subject<'_>) -> Option<Finding> {
     let text = format!("{owner} {key}={value}, which Kafka 4.4 refuses.");
     let advice = match line.stored_at {
         Some(_) => "An upgraded broker does not apply it. Set at least 1048576 before the upgrade.",
-        None => "An upgraded broker does not start. Write at least 1048576 into the file.",
+        None => "An upgraded broker does not start. Set at least 1048576 in server.properties.",
     };
     (subject.scope == Scope::Cluster).then(|| Finding {
         brokers: line.brokers,

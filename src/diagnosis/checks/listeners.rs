@@ -99,7 +99,7 @@ fn sentence(brokers: &[i32], reason: &Reason) -> String {
             call.error.trim_end_matches('.')
         ),
         _ => format!(
-            "{} {reason}, so clients cannot use the leaders there.",
+            "{} {reason}, so clients cannot reach the partitions led there.",
             brokers_have(brokers)
         ),
     }
@@ -113,21 +113,21 @@ const fn cure(step: Option<CallStep>) -> &'static str {
         }
         Some(CallStep::Connect) => {
             "Compare advertised.listeners with listeners, and check port mappings and firewalls. \
-             If the broker has just died, it is fenced within seconds."
+             If the broker has just died, it will be fenced within seconds."
         }
         Some(CallStep::Tls) => {
-            "Check the key store of that listener: its issuer, its dates, and that it has the \
-             advertised name. Compare listener.security.protocol.map and ssl.client.auth with the \
-             other brokers."
+            "Check the certificate in the keystore of that listener: its issuer, its validity \
+             dates, and that it covers the advertised host name. Compare \
+             listener.security.protocol.map and ssl.client.auth with the other brokers."
         }
         Some(CallStep::Login) => {
-            "The bootstrap address accepts this login. Compare the users, ssl.client.auth, \
+            "The bootstrap broker accepts these credentials. Compare the users, ssl.client.auth, \
              sasl.enabled.mechanisms and the protocol of that listener with the other brokers."
         }
         Some(CallStep::Identity) => "Give each broker its own address in advertised.listeners.",
         Some(CallStep::Request) => {
-            "The port accepts connections. Check that it belongs to that listener, and the \
-             broker's log, its load and its max.connections."
+            "The port accepts connections. Check that it belongs to that listener, then check the \
+             broker's log, load and max.connections."
         }
     }
 }

@@ -147,7 +147,7 @@ fn outlook(subject: &Subject<'_>, moving: &Listed, is_throttled: bool) -> (Check
 }
 
 fn stuck(subject: &Subject<'_>, stuck: &Listed) -> Option<Finding> {
-    let what = ", but the leader or a target does not run";
+    let what = ", but the leader or a target broker is down";
     // A cancellation deletes the new replicas. Unless an old one is in sync, the controller refuses
     // it, or makes an unclean election where the topic allows that.
     let keeps_messages = |state: Partition<'_>| {
@@ -160,13 +160,14 @@ fn stuck(subject: &Subject<'_>, stuck: &Listed) -> Option<Finding> {
     let moves = Vec::from_iter(moves.take(subject.examples_max()));
     let advice = match has_kafka_3(subject.image()) {
         _ if moves.is_empty() => {
-            "Start the missing broker. No old replica is in sync, so a cancellation can lose \
-             messages."
+            "Start the missing broker. No original replica is in sync, so cancelling the \
+             reassignment can lose messages."
         }
-        false => "Start the missing broker, or cancel the move:",
+        false => "Start the missing broker, or cancel the reassignment:",
         true => {
-            "The tool of Kafka 3.9 cancels a move that only adds replicas only while all old \
-             replicas run. Start the missing broker, or cancel the move:"
+            "If a reassignment only adds replicas, the tool of Kafka 3.9 cannot cancel it unless \
+             all original replicas are online. Start the missing broker, or cancel the \
+             reassignment:"
         }
     };
     let mut finding = about(subject, stuck, (Check::ReassignmentStuck, what, advice))?;
@@ -212,14 +213,15 @@ pub(super) fn throttles(subject: &Subject<'_>, rates: &[&str]) -> Option<Finding
     remedies.truncate(subject.examples_max());
     let (what, advice) = match has_disk_rate {
         true => (
-            "a throttle for moving replicas, although no reassignment runs",
-            "A throttle slows later moves, and can slow a restarted broker. The metadata does not \
-             show moves between the disks of a broker: if none runs, remove the throttle.",
+            "a throttle for moving replicas, although no reassignment is running",
+            "The throttle slows later reassignments, and can slow a restarted broker's catch-up. \
+             The metadata does not show moves between a broker's log directories: if none is \
+             running, remove the throttle.",
         ),
         false => (
-            "a replication throttle, although nothing is being moved",
-            "On topics with throttled replicas, it slows a restarted broker. Remove it while the \
-             broker runs.",
+            "a replication throttle, although no reassignment is running",
+            "On topics with throttled replicas, it slows a restarted broker's catch-up. Remove it \
+             while the broker is running.",
         ),
     };
     let text = format!("{owners} {what}.");

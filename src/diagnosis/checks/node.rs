@@ -30,7 +30,7 @@ pub fn online(image: &Image) -> String {
 pub fn overview(status: &Status, image: &Image, now: Timestamp) -> String {
     if status.source.is_some() {
         return format!(
-            "{}. Files do not show whether the voters run.",
+            "{}. A log directory does not show whether the voters are running.",
             online(image)
         );
     }
@@ -55,8 +55,8 @@ pub(super) fn no_leader(status: &Status, now: Timestamp) -> String {
     let missing = Vec::from_iter(health::missing_voters(status).map(|(it, _)| it.id));
     let missing = match &missing[..] {
         [] => String::new(),
-        [one] => format!("Voter {one} does not answer. "),
-        [first @ .., last] => format!("Voters {} and {last} do not answer. ", list(first)),
+        [one] => format!("Voter {one} does not respond. "),
+        [first @ .., last] => format!("Voters {} and {last} do not respond. ", list(first)),
     };
     let (since, majority) = (clock(status.leader_since, now), health::majority(status));
     format!("This node has had no leader since {since}. {missing}{majority}")
@@ -84,7 +84,7 @@ fn of_certificates(
             ),
         };
         let text = format!("The certificate of listener {listener} {state}.");
-        let advice = "Replace its key store; this node reloads the file.";
+        let advice = "Replace its keystore; this node reloads the file.";
         Finding::new(Check::Certificate, severity, text, advice)
     })
 }
@@ -125,14 +125,14 @@ pub fn of_note(note: &BrokerNote) -> Option<Finding> {
     let (check, advice) = match note.kind() {
         NoteKind::Delayed => (
             Check::ShutdownHeld,
-            "The broker keeps working meanwhile. To accept the outage and release all held \
+            "The broker keeps serving clients meanwhile. To accept the outage and release all held \
              brokers, set kraftd.shutdown.guard.ms=0 with kafka-configs.sh --entity-type brokers \
              --entity-default.",
         ),
         NoteKind::Refused => (
             Check::RegistrationRefused,
-            "A process with this node.id keeps trying, and exits after a minute. Correct its \
-             configuration or its release; if two processes have the id, stop one.",
+            "A process with this node.id keeps trying to register, and exits after a minute. \
+             Correct its config or its Kafka version; if two processes have the id, stop one.",
         ),
         _ => return None,
     };
@@ -148,8 +148,8 @@ fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
         found.push(Finding::new(check, severity, text, advice));
     };
     if status.source.is_some() {
-        let advice = "Its node may be down or cut off, or the quorum has no leader: \
-                      `kraftd quorum` tells which.";
+        let advice = "The node that writes this log directory may be down or disconnected, or the \
+                      quorum has no leader: `kraftd quorum` tells which.";
         if let Some(text) = health::why_not_ready(status, applied, now) {
             add(Check::Stale, Severity::Unknown, text, advice);
         }
@@ -169,7 +169,7 @@ fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
             add(Check::NotReady, Severity::Degraded, text, advice);
         }
     } else if status.disk_overdue_ms.is_some() {
-        let text = "This node waits for its disk, so its view is stale.".to_owned();
+        let text = "This node is waiting for its disk, so its view is stale.".to_owned();
         add(
             Check::Stale,
             Severity::Unknown,

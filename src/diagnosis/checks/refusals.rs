@@ -80,7 +80,7 @@ fn finding(
         let source = format!("from {client} on listener {listener}");
         let text = match refusal.is_rest {
             true => format!(
-                "{by} refused {attempts} of various clients or for various reasons, the last at \
+                "{by} refused {attempts} from various clients or for various reasons, the last at \
                  {last}. One came {source}: {reason}."
             ),
             false => format!("{by} refused {attempts} {source}, the last at {last}: {reason}."),
@@ -122,18 +122,19 @@ fn words(attempt: &Attempt) -> (&'static str, &'static str) {
         Stage::Connection => (
             "connection",
             "If the client is your node, compare its listener.security.protocol.map and its ssl.* \
-             keys with those of the controller. Producers and consumers must connect to brokers.",
+             configs with those of the controller. Producers and consumers must connect to \
+             brokers.",
         ),
         Stage::Login => (
-            "login",
+            "authentication attempt",
             "If the client is your node, check its listener.security.protocol.map, its \
              sasl.mechanism.controller.protocol, and its sasl.jaas.config for that listener.",
         ),
         Stage::Authorization if !has_login(attempt) => (
             "request",
-            "If the client is yours, give it a client certificate or a SASL login, and add an ACL \
-             for that principal. Brokers and controllers need CLUSTER_ACTION, or an entry in the \
-             controllers' super.users. A right for clients without a login applies to everyone. \
+            "If the client is yours, give it a client certificate or SASL credentials, and add an \
+             ACL for that principal. Brokers and controllers need CLUSTER_ACTION, or an entry in \
+             the controllers' super.users. An ACL for unauthenticated clients applies to everyone. \
              If any node has allow.everyone.if.no.acl.found=true, the first ACL on a resource \
              locks all other users out.",
         ),
@@ -149,13 +150,13 @@ fn words(attempt: &Attempt) -> (&'static str, &'static str) {
             "If the node belongs to another cluster, correct its controller.quorum.* addresses. If \
              the node is new and has no data, move its directories away and format it with this \
              cluster's id. If the node has data of this cluster, delete nothing: the controllers \
-             may have been formatted anew.",
+             may have been reformatted.",
         ),
         Stage::Request => (
             "request",
-            "Correct the request, or what it needs. For a topic that brokers create by \
-             themselves, the values are in their files, such as offsets.topic.replication.factor \
-             or default.replication.factor.",
+            "Correct the request, or provide what it needs. For a topic that brokers create \
+             automatically, the values come from their server.properties, such as \
+             offsets.topic.replication.factor or default.replication.factor.",
         ),
         Stage::Registration => (
             "registration",

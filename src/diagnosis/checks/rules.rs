@@ -106,15 +106,16 @@ fn new_disks(subject: &Subject<'_>) -> Option<Finding> {
     );
     let who = (!brokers.is_empty()).then(|| brokers_have(&brokers))?;
     let text = format!(
-        "{who} a new disk. Its replicas do not lead: the others would delete their messages."
+        "{who} a new disk. The replicas on it are not elected, because the other replicas would \
+         then truncate their messages."
     );
     let compared = subject.notes(NoteKind::ComparedOnHold);
     let numbers = compared.filter(|it| brokers.contains(&it.broker.0));
     let numbers = String::from_iter(numbers.map(|it| format!("One example is {}. ", it.note)));
     let advice = format!(
         "{numbers}Bring the old disk back, or elect another replica with `kraftd elect`. Do not \
-         enable unclean elections: the new disk could lead. If the new disk is a copy, or stays \
-         beside the old one, see docs/guide/emergencies.md#a-disk-was-replaced."
+         enable unclean elections: the empty replica could become leader. If the new disk is a \
+         copy, or stays beside the old one, see docs/guide/emergencies.md#a-disk-was-replaced."
     );
     Some(Finding {
         brokers,
@@ -136,12 +137,12 @@ fn unknown_disks(subject: &Subject<'_>) -> Option<Finding> {
     let brokers = Vec::from_iter(blind.map(|it| it.id.0));
     let who = (!brokers.is_empty()).then(|| brokers_have(&brokers))?;
     let text = format!(
-        "{who} replicas without a directory id, so an empty disk could lead and erase the other \
-         replicas."
+        "{who} replicas without a directory id, so a replica on an empty disk could become leader \
+         and erase the other replicas."
     );
     let advice = match metadata_version(image).directory_assignment() {
         true => {
-            "Restart these brokers, one at a time: a broker reports its directories at a start."
+            "Restart these brokers, one at a time: a broker reports its directories when it starts."
         }
         false => "Upgrade metadata.version to 3.7-IV2 or newer.",
     };
@@ -158,10 +159,11 @@ fn trusted_disks(subject: &Subject<'_>) -> Option<Finding> {
         .dynamic(TRUSTED_DISKS)
         .filter(|list| !list.is_empty() && policy.protections_enabled())?;
     let text = format!(
-        "An empty disk may lead, and erase the other replicas: {TRUSTED_DISKS}={}.",
+        "A replica on an empty disk may become leader and erase the other replicas, because of \
+         {TRUSTED_DISKS}={}.",
         quote(value)
     );
-    let advice = "Once the copied replicas lead, remove the key:";
+    let advice = "Once the copied replicas have become leaders, remove the config:";
     Some(reminder(
         subject,
         TRUSTED_DISKS,
@@ -179,13 +181,13 @@ fn demoted(subject: &Subject<'_>) -> Option<Finding> {
     let text = match led.sum::<usize>() {
         0 => format!("{who} been demoted."),
         left => format!(
-            "{who} been demoted, but {} of the leaders are still there.",
+            "{who} been demoted, but {} of the partition leaders are still there.",
             number(left)
         ),
     };
     let advice = format!(
-        "A partition without another replica in sync keeps its leader. To end the demotion, \
-         remove {DEMOTED}."
+        "A partition without another in-sync replica keeps its leader. To end the demotion, remove \
+         {DEMOTED}."
     );
     Some(reminder(
         subject,
@@ -206,15 +208,16 @@ fn unused_patterns(subject: &Subject<'_>) -> Option<Finding> {
         patterns.len(),
     );
     let text = format!("No topic matches this part of {PROTECTED_TOPICS}: {unused}.");
-    let advice = "Separate regular expressions for whole names by commas, as in prod-.*,orders.";
+    let advice = "Use comma-separated regular expressions that match whole topic names, as in \
+        prod-.*,orders.";
     (!patterns.is_empty()).then(|| Finding::advice(Check::ProtectionUnused, text, advice))
 }
 
 fn near_limit(subject: &Subject<'_>, key: &str, count: usize, what: String) -> Option<Finding> {
     let max: usize = subject.setting(key)?.parse().ok()?;
     let text = format!("{what}; {key} is {}.", number(max));
-    let advice =
-        "The controller refuses what exceeds the limit. Delete topics, add brokers, or raise it.";
+    let advice = "The controller refuses partitions beyond the limit. Delete topics, add brokers, \
+         or raise the limit.";
     (count * 100 >= max.saturating_mul(NEAR_PERCENT))
         .then(|| Finding::advice(Check::PartitionLimit, text, advice))
 }
@@ -257,13 +260,13 @@ fn ignored(subject: &Subject<'_>) -> Option<Finding> {
     );
     let java = &subject.quorum().java_voters;
     let text = format!(
-        "{} {} {} Java, which ignores {}.",
+        "{} {} {} the Java controller, which ignores {}.",
         form(java.len(), "Voter", "Voters"),
         list(java),
         form(java.len(), "runs", "run"),
         list(&keys)
     );
-    let advice = "These keys have an effect only while kraftd leads.";
+    let advice = "These configs take effect only while the active controller is kraftd.";
     (!keys.is_empty() && !java.is_empty())
         .then(|| Finding::advice(Check::IgnoredByJava, text, advice))
 }
@@ -273,8 +276,8 @@ fn obstacle(kind: NoteKind, detail: &str) -> (String, String) {
     // A right for clients without a login would be a right for everyone.
     let allow = || {
         format!(
-            "Give the controllers a login of their own in {BROKER_CLIENT_CONFIG}, and add only \
-             the ACLs that `kraftd protections` prints for that user"
+            "Give the controllers their own credentials through {BROKER_CLIENT_CONFIG}, and add \
+             only the ACLs that `kraftd protections` prints for that principal"
         )
     };
     match kind {
@@ -284,13 +287,13 @@ fn obstacle(kind: NoteKind, detail: &str) -> (String, String) {
         ),
         NoteKind::NoListener => (
             format!("no listener {detail}"),
-            format!("Name a listener of all brokers in {BROKER_CLIENT_LISTENER}"),
+            format!("Set {BROKER_CLIENT_LISTENER} to a listener that all brokers have"),
         ),
         NoteKind::QueryRejected => (
             format!("rejected the controller ({detail})"),
             format!(
-                "Unless the broker needs a valid certificate, correct the credentials in the \
-                 file of {BROKER_CLIENT_CONFIG}"
+                "Unless the broker's certificate is invalid, correct the credentials in the \
+                 {BROKER_CLIENT_CONFIG} file"
             ),
         ),
         NoteKind::QueryDenied => (
@@ -298,17 +301,19 @@ fn obstacle(kind: NoteKind, detail: &str) -> (String, String) {
             allow(),
         ),
         NoteKind::Unidentified => (
-            "denied the request with which a broker before Kafka 4.4 proves its id".to_owned(),
+            "denied the request with which the controller verifies the id of a broker older than \
+             Kafka 4.4"
+                .to_owned(),
             allow(),
         ),
         NoteKind::QueryThrottled => (
             "throttled the controller's queries during an election".to_owned(),
-            "Give the controller's user, or the client id `kraftd`, a higher quota in \
+            "Give the controller's principal, or the client id `kraftd`, a higher quota for \
              consumer_byte_rate and request_percentage"
                 .to_owned(),
         ),
         _ => (
-            format!("not answered the controller ({detail})"),
+            format!("not responded to the controller ({detail})"),
             format!(
                 "Open that port, correct the broker's advertised.listeners, or name another \
                  listener in {BROKER_CLIENT_LISTENER}"
@@ -331,13 +336,14 @@ fn unqueried(subject: &Subject<'_>) -> Vec<Finding> {
             .find(|it| it.state.replicas().len() > 1)?;
         let brokers = Vec::from_iter(subject.notes(kind).map(|it| it.broker.0));
         let text = format!(
-            "{} {cause}, so an election after a crash can erase the best replica.",
+            "{} {cause}, so an election after a crash can erase messages of the most complete \
+             replica.",
             brokers_have(&brokers)
         );
         let advice = format!(
-            "{cure}; see docs/leaders.md#access-to-the-brokers. A controller reads the keys \
-             kraftd.broker.client.* and their file only at its start. {COMPARE_MS}=0 turns its \
-             queries off."
+            "{cure}; see docs/leaders.md#access-to-the-brokers. A controller reads \
+             kraftd.broker.client.* and the client config only at startup. {COMPARE_MS}=0 turns \
+             these queries off."
         );
         Some(Finding {
             brokers,
@@ -361,8 +367,8 @@ fn unwatched(subject: &Subject<'_>) -> Option<Finding> {
     let who = (!brokers.is_empty()).then(|| brokers_have(&brokers))?;
     let addresses = examples(&Vec::from_iter(notes.map(|it| &it.note)), brokers.len());
     let text = format!(
-        "{who} no listener that the controller reaches ({addresses}), so a crash costs a whole \
-         session."
+        "{who} no listener that the controller can reach ({addresses}), so a crash is noticed only \
+         after the session timeout."
     );
     let advice = format!(
         "Let the controllers connect to one advertised listener of each broker, or set \

@@ -25,10 +25,10 @@ pub(crate) fn finding(image: &Image, noted: &BrokerNote) -> Finding {
     };
     let text = format!("A second process has the node.id of broker {id}{place}.");
     let advice = format!(
-        "Keep broker {id} running: after its stop, the second process would get the id without \
-         the data. Stop the process that keeps logging DUPLICATE_BROKER_REGISTRATION. Do not \
-         format its directories: if it has run as broker {id} before, they can have the only copy \
-         of messages. This finding stays for half a minute after its last attempt."
+        "Keep broker {id} running: if it stops, the second process would get the id without the \
+         data. Stop the process that keeps logging DUPLICATE_BROKER_REGISTRATION. Do not format \
+         its directories: if it has run as broker {id} before, they may hold the only copy of some \
+         messages. This finding stays for half a minute after its last attempt."
     );
     Finding {
         brokers: vec![id.0],

@@ -113,15 +113,12 @@ fn in_vain(subject: &Subject<'_>) -> Vec<Finding> {
         let brokers = Vec::from_iter(ids);
         let line = |it: &Line| format!("{}={}", quote(&it.0), quote(&it.1));
         let (check, owner) = match winner {
-            Winner::Broker => (Check::SettingOverridden, "a dynamic value of the broker"),
-            Winner::Cluster => (Check::SettingOverridden, "a dynamic default of the cluster"),
-            Winner::Controller => (
-                Check::SettingMisplaced,
-                "the value of the active controller",
-            ),
+            Winner::Broker => (Check::SettingOverridden, "a dynamic config of the broker"),
+            Winner::Cluster => (Check::SettingOverridden, "a cluster-wide dynamic default"),
+            Winner::Controller => (Check::SettingMisplaced, "the active controller's value"),
         };
         let text = format!(
-            "{} {} in the file, but {owner} counts instead: {}.",
+            "{} {} in server.properties, but {owner} overrides it: {}.",
             brokers_have(&brokers),
             line(written),
             if effective.1.is_empty() {
@@ -156,54 +153,57 @@ fn cure(
     let is_lower = value.parse::<u32>().ok() < effective.1.parse().ok();
     let advice = match winner {
         _ if key == MIN_ISR && is_lower => {
-            "Correct the file. With the lower minimum, fewer replicas would have each acks=all \
-             message."
+            "Correct server.properties. With the lower minimum, acks=all writes would need fewer \
+             replicas."
         }
         Winner::Cluster if key == MIN_ISR && is_calm => {
             let all = ConfigResource::all_brokers();
-            let advice = "If the file is right, change the default. The change applies at once to \
-                          all topics without a value of their own. Unless such a topic has more \
-                          replicas than the new minimum, it rejects acks=all during each restart:";
+            let advice = "If server.properties is right, change the dynamic default. The change \
+                          applies at once to all topics without an override. Unless such a topic \
+                          has more replicas than the new minimum, it rejects acks=all during each \
+                          restart:";
             return (
                 advice,
                 Some(Action::SetConfig(all, key.clone(), value.clone())),
             );
         }
         Winner::Cluster if key == MIN_ISR => {
-            "If the file is right, change the default with kafka-configs.sh, but only while the \
-             replicas of all topics are in sync."
+            "If server.properties is right, change the dynamic default with kafka-configs.sh, but \
+             only while the replicas of all topics are in sync."
         }
         Winner::Broker | Winner::Cluster if decides_deletion(key) => {
-            "Correct the file. Without the dynamic value, brokers can delete messages that they \
-             keep today."
+            "Correct server.properties. If you remove the dynamic config instead, brokers can \
+             delete messages that they now retain."
         }
         Winner::Broker | Winner::Cluster if key == UNCLEAN => {
-            "Correct the file. Without the dynamic value, the controllers' files decide about \
-             unclean elections, and the brokers' files do not."
+            "Correct server.properties. If you remove the dynamic config instead, the static \
+             config of the controllers decides about unclean elections, not that of the brokers."
         }
         Winner::Broker => {
-            "Correct the file. If the file is right, remove the dynamic value with \
+            "Correct server.properties or, if it is right, remove the dynamic config with \
              kafka-configs.sh --delete-config. Check first that the cluster has no dynamic default \
-             for the key, which would count next."
+             for this config, which would apply next."
         }
         Winner::Cluster => {
-            "Correct the file. If the file is right, remove the dynamic value with \
+            "Correct server.properties or, if it is right, remove the dynamic config with \
              kafka-configs.sh --delete-config."
         }
         Winner::Controller if OF_NEW_TOPICS.contains(&&**key) => {
-            "A broker uses this key only for topics that it creates automatically. For other new \
-             topics, put the line into the controllers' files, and restart them one at a time."
+            "A broker uses this config only for topics that it creates automatically. For other \
+             new topics, set it in the controllers' server.properties, and restart them one at a \
+             time."
         }
         Winner::Controller if key.ends_with(".class.name") => {
-            "Only a Java controller loads this class, if its own file names the class."
+            "Only a Java controller loads this class, and only if the class is set in the \
+             controller's server.properties."
         }
         Winner::Controller if key == UNCLEAN && value.eq_ignore_ascii_case("true") => {
-            "Remove the line. In the controllers' files, it would let all topics lose \
-             acknowledged messages."
+            "Remove the property. Do not copy it to the controllers: there it would let all topics \
+             lose acknowledged messages."
         }
         Winner::Controller => {
-            "If you want its value for the whole cluster, put the line into the controllers' \
-             files, and restart them one at a time. Otherwise remove the line."
+            "If you want the brokers' value for the whole cluster, set it in the controllers' \
+             server.properties, and restart them one at a time. Otherwise remove the property."
         }
     };
     (advice, None)
@@ -240,9 +240,12 @@ fn invalid(image: &Image) -> Option<Finding> {
     let found =
         settings(image).filter(|(_, key, value)| why_unreadable(image, key, value).is_some());
     let found = Vec::from_iter(found);
-    let text = format!("An invalid value has no effect: {}.", listed(&found));
-    let advice = "The file or the default counts instead, such as a retention of 7 days. Set a \
-                  valid value with kafka-configs.sh.";
+    let text = format!(
+        "A dynamic config has an invalid value, so brokers ignore it: {}.",
+        listed(&found)
+    );
+    let advice = "The static config or Kafka's default applies instead, such as a retention of 7 \
+                  days. Set a valid value with kafka-configs.sh.";
     (!found.is_empty()).then(|| Finding::advice(Check::SettingInvalid, text, advice))
 }
 
@@ -250,12 +253,12 @@ fn not_dynamic(image: &Image) -> Option<Finding> {
     let is_read_only = |key| keys::find(key).is_some_and(|it| it.mode == Mode::ReadOnly);
     let found = Vec::from_iter(settings(image).filter(|it| is_read_only(it.1)));
     let text = format!(
-        "A key that cannot change at runtime has no effect: {}.",
+        "A read-only config is set dynamically, so brokers ignore it: {}.",
         listed(&found)
     );
-    let advice = "Remove the dynamic value with kafka-configs.sh --delete-config. The tool of \
-                  Kafka 3.9 removes the value with any other change instead. The key works only \
-                  in the brokers' files, where a shorter retention would delete messages.";
+    let advice = "Remove the dynamic config with kafka-configs.sh --delete-config; with the tool \
+                  of Kafka 3.9, any other change removes it instead. The config works only in \
+                  server.properties, where a shorter retention would delete messages.";
     (!found.is_empty()).then(|| Finding::advice(Check::SettingNotDynamic, text, advice))
 }
 
@@ -266,7 +269,8 @@ fn tool_blocked(image: &Image) -> Option<Finding> {
         return None;
     }
     let text = format!(
-        "Brokers mask {}, so kafka-configs.sh of Kafka 3.9 changes no other default through them.",
+        "Brokers hide the value of {}, so kafka-configs.sh of Kafka 3.9 cannot change any other \
+         cluster-wide default through them.",
         list(masked.iter().map(|it| it.0))
     );
     let movable = masked.iter().filter(|(key, value)| {
@@ -275,11 +279,12 @@ fn tool_blocked(image: &Image) -> Option<Finding> {
     let remedies = Vec::from_iter(movable.map(|&(key, value)| {
         Action::SetConfig(own::APART.clone(), key.to_owned(), value.to_owned()).into()
     }));
-    let mut advice = "Put these keys into the controllers' files, restart the controllers, and \
-                      remove all of the keys with one --delete-config."
+    let mut advice = "Put these configs into the controllers' server.properties, restart the \
+                      controllers, and remove all of the dynamic values with one --delete-config."
         .to_owned();
     if !remedies.is_empty() {
-        advice += " Or set a key again while kraftd leads, which hides the key from brokers:";
+        advice += " Or set each config again while the active controller is kraftd, which stores \
+            it where brokers do not see it:";
     }
     Some(Finding {
         remedies,
@@ -299,7 +304,7 @@ mod tests {
                 Winner::Cluster,
                 MIN_ISR,
                 ["1", "2"],
-                "Correct the file",
+                "Correct server.properties",
                 false,
             ),
             (
@@ -313,28 +318,28 @@ mod tests {
                 Winner::Controller,
                 UNCLEAN,
                 ["false", "true"],
-                "put the line",
+                "set it in the controllers",
                 false,
             ),
             (
                 Winner::Broker,
                 "num.io.threads",
                 ["1", "2"],
-                "count next",
+                "apply next",
                 false,
             ),
             (
                 Winner::Broker,
                 "log.retention.hours",
                 ["1", "2"],
-                "keep today",
+                "now retain",
                 false,
             ),
             (
                 Winner::Cluster,
                 "log.cleanup.policy",
                 ["delete", "compact"],
-                "keep today",
+                "now retain",
                 false,
             ),
         ] {

@@ -39,11 +39,11 @@ fn open_suspicion(subject: &Subject<'_>, sick: &BTreeMap<i32, Diagnosis>) -> Opt
     let ids = suspects.brokers.iter().copied();
     let brokers = Vec::from_iter(ids.filter(|id| is_active(subject, NodeId(*id))));
     let text = format!(
-        "{} stopped copying while in sync, so writes with acks=all may wait.",
+        "{} stopped replicating while still in the ISR, so writes with acks=all may wait.",
         brokers_have(&brokers)
     );
-    let advice =
-        "The watch has ended before the cause showed. Look again, and stop no other broker.";
+    let advice = "The command ended before it could find the cause. Run it again, and do not stop \
+         any other broker.";
     (sick.is_empty() && !brokers.is_empty() && subject.concerns(&brokers)).then(|| Finding {
         brokers,
         ..Finding::new(Check::BrokerSick, Severity::Unknown, text, advice)
@@ -142,23 +142,29 @@ fn evidence(it: &Diagnosis, is_active: bool) -> String {
     );
     let rest = match it.illness {
         Illness::Hung if !is_active || total == 0 => {
-            "is hung: it runs, but applies no metadata, so it stays out of service".to_owned()
+            "is hung: it is running, but applies no metadata, so it stays out of service".to_owned()
         }
         Illness::Hung => {
-            format!("is hung: it runs, but copies nothing from {peers}, and applies no metadata")
+            format!(
+                "is hung: it is running, but replicates nothing from {peers}, and applies no \
+                metadata"
+            )
         }
         Illness::Unreachable => {
-            format!("is unreachable for its followers: {peers} work, but copy nothing from it")
+            format!("is unreachable for its followers: {peers} work, but replicate nothing from it")
         }
         Illness::Lagging => {
-            format!("is lagging: it has stopped copying from {peers}, unlike other followers")
+            format!("is lagging: it has stopped replicating from {peers}, unlike other followers")
         }
-        Illness::Outdated => "is outdated: it runs, but applies no metadata".to_owned(),
+        Illness::Outdated => "is outdated: it is running, but applies no metadata".to_owned(),
         Illness::Unknown if total == 0 => {
-            "may be sick: it accepts connections, but answers no request".to_owned()
+            "may be sick: it accepts connections, but responds to no request".to_owned()
         }
         Illness::Unknown => {
-            format!("copies nothing from {peers}; either side or the network may be sick")
+            format!(
+                "replicates nothing from {peers}; the cause may be on either side or in the \
+                network"
+            )
         }
     };
     format!("Broker {id} {rest}.")
@@ -242,9 +248,9 @@ fn cure(subject: &Subject<'_>, diagnosis: &Diagnosis, blocks: bool) -> (String, 
         }
         Illness::Outdated => {
             return inspect(format!(
-                "Broker {id} misses each change of a leader. No stalled replica is known so far; \
-                 if writes time out, look again after a minute. Check the broker's log and the \
-                 disk of its metadata log, then restart the broker."
+                "Broker {id} misses all leader changes. No stalled replica is known so far; if \
+                 writes time out, check again after a minute. Check the broker's log and the disk \
+                 of its metadata log, then restart the broker."
             ));
         }
         Illness::Unknown => {
@@ -253,15 +259,16 @@ fn cure(subject: &Subject<'_>, diagnosis: &Diagnosis, blocks: bool) -> (String, 
                 .chain(diagnosis.peers.iter().map(|it| it.0));
             return (
                 "Check the disks and the logs of the named brokers, and the network between them. \
-                 Look again after a minute: a change of an ISR can reveal the cause."
+                 Check again after a minute: an ISR change can reveal the cause."
                     .to_owned(),
                 named.map(|id| Action::Inspect(id).into()).collect(),
             );
         }
         Illness::Hung => format!("Repair the disk of broker {id}."),
         Illness::Unreachable => format!(
-            "Repair the way from the other brokers to the advertised.listeners \
-             of broker {id}{}. Their logs show whether address, certificate or login fails.",
+            "Restore the connections from the other brokers to the advertised.listeners of broker \
+             {id}{}. Their logs show whether the address, the certificate or authentication is at \
+             fault.",
             subject
                 .replication_endpoint(id)
                 .map(|own| format!(": {}://{}", own.name, Replica::address(&own.host, own.port)))
@@ -270,7 +277,7 @@ fn cure(subject: &Subject<'_>, diagnosis: &Diagnosis, blocks: bool) -> (String, 
         Illness::Lagging => {
             return inspect(format!(
                 "Check the disks of broker {id} and its connections to those leaders. If a disk \
-                 hangs, the partitions that it leads take no writes either. Look again after a \
+                 hangs, the partitions that it leads take no writes either. Check again after a \
                  minute: the leaders drop the broker from their ISRs, which reveals a hung disk."
             ));
         }
@@ -281,8 +288,8 @@ fn cure(subject: &Subject<'_>, diagnosis: &Diagnosis, blocks: bool) -> (String, 
     let cost = Cost::of(subject, id);
     if cost.harms_others {
         return inspect(format!(
-            "{repair} A stop of the broker would move its leaders, but would harm other partitions \
-             or lose messages: `kraftd can-stop --node {id}` lists them."
+            "{repair} Stopping the broker would fail over the partitions that it leads, but would \
+             harm other partitions or lose messages: `kraftd can-stop --node {id}` lists them."
         ));
     }
     let how = match diagnosis.illness {
@@ -307,9 +314,12 @@ fn cure(subject: &Subject<'_>, diagnosis: &Diagnosis, blocks: bool) -> (String, 
 fn failover(subject: &Subject<'_>, id: i32) -> String {
     let mut listed = subject.quorum().listed_as_sick(subject.image());
     if subject.quorum().is_led_by_java() || !subject.has_failover() {
-        format!(" With {SICK_ACTION}=failover, a kraftd controller moves such leaders by itself.")
+        format!(
+            " With {SICK_ACTION}=failover, a kraftd controller moves leadership off such a \
+            broker automatically."
+        )
     } else if listed.any(|it| it == id) {
-        " The failover moves only partitions with another safe replica on a healthy broker."
+        " Failover applies only to partitions that have another safe replica on a healthy broker."
             .to_owned()
     } else {
         format!(
@@ -323,15 +333,17 @@ fn awaits_trial(subject: &Subject<'_>, id: i32) -> Finding {
     let kept = match subject.counts.brokers.get(&id).map_or(0, |it| it.leaders) {
         0 => String::new(),
         led => format!(
-            " It leads {}, as a trial or for lack of another replica.",
+            " It leads {}, on probation or because no other replica can lead.",
             count(led, "partition")
         ),
     };
-    let text = format!("Broker {id} is listed as sick, so it comes last in elections.{kept}");
+    let text = format!(
+        "Broker {id} is listed as sick, so it is the last choice in leader elections.{kept}"
+    );
     let advice = format!(
-        "Check its disks, and that the other brokers reach it; the controller's log has the \
-         verdict. The broker leads again once it passes a trial with one partition. To skip the \
-         trial after a repair, remove {SICK_BROKERS}:"
+        "Check its disks, and that the other brokers can reach it; the controller's log has the \
+         diagnosis. The broker gets its leadership back after a probation in which it leads one \
+         partition. To skip the probation after a repair, remove {SICK_BROKERS}:"
     );
     let place = own::place(subject.image(), SICK_BROKERS);
     let removal = Action::DeleteConfigs(place, vec![SICK_BROKERS.to_owned()]);

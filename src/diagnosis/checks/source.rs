@@ -18,14 +18,14 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let source = &subject.facts.source;
     let mut found = Vec::from_iter(first_commit(subject));
     if source.lacks_records {
-        let text = "Records are missing, so the state may be outdated.";
+        let text = "Metadata records are missing, so the state may be outdated.";
         let advice = "`kraftd fsck` shows the damage. Use the directory of another node.";
         found.push(unknown(Check::Incomplete, text, advice));
     }
     found.extend(source.unknown_level.iter().map(|level| {
         let text = format!("The cluster is newer than this release of kraftd: {level}.");
-        let advice = "Upgrade kraftd. Until then, the answers assume the rules of the known \
-                      releases, and a kraftd controller cannot join.";
+        let advice = "Upgrade kraftd. Until then, the diagnostic commands assume the rules of the \
+                      known releases, and a kraftd controller cannot join.";
         Finding::advice(Check::NewerKafka, text, advice)
     }));
     let obstacle = source.obstacle.as_ref().and_then(of_obstacle);
@@ -56,7 +56,8 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
                 found.push(Finding::advice(
                     Check::NewerKafka,
                     "The metadata log has records that this release cannot read.".to_owned(),
-                    "Upgrade kraftd. Until then, the answers come from the brokers.",
+                    "Upgrade kraftd. Until then, the diagnostic commands use only what the brokers \
+                     report.",
                 ));
             }
         }
@@ -70,8 +71,8 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         }
     }
     found.extend(source.broker_failure.iter().map(|failure| {
-        let advice = "The brokers' files are unknown, and a sick broker may go unnoticed. The \
-                      option takes several brokers, separated by commas.";
+        let advice = "The brokers' static configs are unknown, and a sick broker may go unnoticed. \
+                      --bootstrap-server accepts several brokers, separated by commas.";
         unknown(Check::PartialView, format!("{failure}."), advice)
     }));
     found
@@ -80,18 +81,20 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
 /// The finding for a failure to read the log; `None` if the failure is one of the command itself.
 pub fn of_obstacle(failure: &Failure) -> Option<Finding> {
     let (check, cause, advice) = match failure.kind {
-        FailureKind::Unreachable => (Check::Stale, "The metadata did not arrive", ""),
-        FailureKind::Denied | FailureKind::Hidden => {
-            (Check::Denied, "This user cannot read the metadata", "")
-        }
+        FailureKind::Unreachable => (Check::Stale, "The metadata could not be fetched", ""),
+        FailureKind::Denied | FailureKind::Hidden => (
+            Check::Denied,
+            "This principal may not read the metadata",
+            "",
+        ),
         FailureKind::Rejected => (
             Check::Stale,
-            "The controllers do not tell the id of the cluster",
+            "The controllers do not report the cluster id",
             " Below metadata.version 3.7, pass --cluster-id. If they are starting, try again.",
         ),
         FailureKind::TooNew => (
             Check::Incomplete,
-            "The metadata has something that this release cannot read",
+            "The metadata has content that this release cannot read",
             " If a newer Kafka release wrote it, upgrade kraftd.",
         ),
         FailureKind::Invalid | FailureKind::NotFound | FailureKind::Unreadable => return None,
@@ -121,8 +124,8 @@ fn lost_records(view: &BrokerView) -> Option<Finding> {
         "The broker at {} has metadata that the quorum lacks: the controllers have lost their log.",
         view.address
     );
-    let advice = "A broker that takes this quorum's metadata drops its topics. Stop the \
-                  controllers, restart no broker, and follow \
+    let advice = "A broker that loads this quorum's metadata drops its topics. Stop the \
+                  controllers, do not restart any broker, and follow \
                   docs/guide/emergencies.md#lost-majority: each broker has a copy of the log.";
     view.is_ahead
         .then(|| Finding::new(Check::MetadataLost, Severity::Critical, text, advice))
@@ -130,9 +133,9 @@ fn lost_records(view: &BrokerView) -> Option<Finding> {
 
 fn silence(view: &BrokerView) -> Option<Finding> {
     let error = view.error.as_ref().filter(|_| view.is_unanswered)?;
-    let text = format!("No broker answers, so all else is the last known state. {error}.");
-    let advice = "Unless that error names the cause, check that the brokers run, and that this \
-                  machine reaches them.";
+    let text = format!("No broker responds, so this is only the last known state. {error}.");
+    let advice = "Unless that error names the cause, check that the brokers are running, and that \
+                  this machine can reach them.";
     Some(Finding::new(
         Check::NoBroker,
         Severity::Critical,
@@ -148,11 +151,11 @@ fn isolation(subject: &Subject<'_>, view: &BrokerView) -> Option<Finding> {
         return None;
     }
     let text = format!(
-        "The broker at {} gets no answer from an active controller.",
+        "The broker at {} gets no response from an active controller.",
         view.address
     );
-    let advice = "Check that most controllers run, and that the broker reaches them. The broker \
-                  may show dead brokers as running.";
+    let advice = "Check that a majority of the controllers is running, and that the broker can \
+                  reach them. The broker may show dead brokers as running.";
     let severity = subject
         .quorum()
         .leader

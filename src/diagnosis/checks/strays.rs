@@ -9,8 +9,8 @@ use kraftd_core::types::format::{count, examples};
 use super::table::Check;
 use crate::finding::Finding;
 
-const WAY_BACK: &str = "The broker serves no message of a stray folder, and never deletes one. \
-                        See docs/guide/emergencies.md#stray-partitions";
+const WAY_BACK: &str = "The broker does not serve the messages in a stray folder, and never \
+                        deletes the folder. See docs/guide/emergencies.md#stray-partitions";
 
 /// The most alarming first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -22,9 +22,9 @@ use crate::facts::survey::{Scope, Survey};
 use crate::finding::Finding;
 use crate::remedies::Action;
 
-pub(crate) const STATE_MIN_ISR: &str = "Set a default for the cluster, or give kraftd the brokers' \
-    value: a command or an observer with --min-isr or --bootstrap-server, a controller with \
-    min.insync.replicas in its file.";
+pub(crate) const STATE_MIN_ISR: &str = "Set a cluster-wide default, or tell kraftd the brokers' \
+    value: pass --min-isr or --bootstrap-server to a command or an observer, or set \
+    min.insync.replicas in a controller's server.properties.";
 
 const SEGMENT_BYTES_MIN: &str = "1048576";
 
@@ -41,18 +41,20 @@ const fn words(weakness: Weakness) -> (Check, &'static str, &'static str) {
         ),
         Weakness::NoRestart => (
             Check::NoRestart,
-            "no replica beyond min.insync.replicas, so a restart stops writes with acks=all",
+            "no more replicas than min.insync.replicas, so a broker restart stops writes with \
+             acks=all",
             ADD_REPLICAS,
         ),
         Weakness::MinIsrAboveReplicas => (
             Check::MinIsrAboveReplicas,
-            "fewer replicas than min.insync.replicas, so writes succeed with fewer copies",
+            "fewer replicas than min.insync.replicas, so acks=all writes succeed with fewer \
+             replicas than that",
             ADD_REPLICAS,
         ),
         Weakness::WeakMinIsr => (
             Check::WeakMinIsr,
-            "3 or more replicas but min.insync.replicas=1, so acks=all can mean one copy",
-            "Require two copies while all replicas are in sync.",
+            "3 or more replicas but min.insync.replicas=1, so acks=all can mean a single replica",
+            "Set min.insync.replicas=2, at a time when all replicas are in sync.",
         ),
         Weakness::UncleanElection => (
             Check::UncleanElection,
@@ -77,24 +79,26 @@ const fn words(weakness: Weakness) -> (Check, &'static str, &'static str) {
         Weakness::NotCompacted => (
             Check::NotCompacted,
             "no cleanup.policy=compact, so offsets, transactions or schemas can expire",
-            "Keep the last value of each key. Compaction deletes the older values, so set that \
-             policy for _schemas only if a schema registry owns the topic.",
+            "Set cleanup.policy=compact. Compaction deletes all but the last value of each key, so \
+             set it for _schemas only if a schema registry owns the topic.",
         ),
         Weakness::SmallLimit => (
             Check::SizeLimit,
             "a max.message.bytes or segment.bytes that rejects almost every write",
-            "The unit is bytes. Unless the topic shall be read-only, raise or remove the limit.",
+            "The unit is bytes. Unless the topic is meant to be read-only, raise or remove the \
+             limit.",
         ),
         Weakness::RefusedValue => (
             Check::UpgradeRefused,
-            "a segment.bytes below 1 MiB, at which a broker of Kafka 4.4 exits",
+            "a segment.bytes below 1 MiB, which makes a Kafka 4.4 broker exit",
             "Raise the value before you upgrade a broker. If an upgraded broker has exited, raise \
              the value, and start the broker again.",
         ),
         Weakness::Throttled => (
             Check::TopicThrottle,
-            "throttled replicas, although nothing is being moved",
-            "With a rate on the brokers, that slows a restarted broker. Remove the lists.",
+            "throttled replicas, although no reassignment is running",
+            "If the brokers have a throttle rate, this slows a restarted broker's catch-up. Remove \
+             the lists of throttled replicas.",
         ),
     }
 }
@@ -184,10 +188,10 @@ fn of_weakness(
     let (check, what, advice) = words(weakness);
     let advice = match weakness {
         Weakness::UncleanElection if fences_early(subject) => format!(
-            "{advice} If all replicas crash within seconds, such an election can also lose \
-             the writes that kraftd's early fencing allowed in between. \
-             Without {CRASH_DETECTION}=true, the brokers of such a topic keep their \
-             session after a crash; writes then wait until that session ends."
+            "{advice} If all replicas crash within seconds, such an election can also lose the \
+             writes that kraftd's early fencing allowed in between. Without \
+             {CRASH_DETECTION}=true, the brokers of such a topic are not fenced early after a \
+             crash; writes then wait for the session timeout."
         ),
         _ => advice.to_owned(),
     };
@@ -212,8 +216,8 @@ fn assumed_min_isr(subject: &Subject<'_>, survey: &Survey) -> Option<Finding> {
     let value = defaults.assumed().filter(|_| defaults.is_guessed())?;
     let matters = [Condition::UnderReplicated, Condition::Reassigning];
     let text = format!(
-        "The metadata has no default for {MIN_ISR}. This assumes {value}; if the brokers' files \
-         have more, further partitions may reject acks=all."
+        "The metadata has no default for {MIN_ISR}, so kraftd assumes {value}. If the brokers' \
+         server.properties has a higher value, more partitions may reject acks=all."
     );
     let is_relevant = matters
         .iter()

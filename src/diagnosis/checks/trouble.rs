@@ -90,7 +90,8 @@ fn mention_election(
             finding.advice = advice;
         }
         finding.advice += &format!(
-            " The controller compares the logs, and elects by itself. For {}.",
+            " The controller is comparing the replicas' logs, and will then elect a leader. For \
+             {}.",
             note.note
         );
         finding.advice += &comparisons::awaited(subject);
@@ -113,8 +114,8 @@ fn mention_election(
 
 const WAIT_ADVICE: &str = "The wait lasts up to a minute after the start of a broker, up to 5 \
     minutes while a broker loads its logs, or as long as kraftd.election.compare.ms says.";
-const REFILLED: &str = "A leader fills such a replica. An offline partition needs the old disk or \
-    `kraftd elect`: do not enable unclean elections. See \
+const REFILLED: &str = "Such a replica is refilled from its leader. An offline partition needs the \
+    old disk or `kraftd elect`: do not enable unclean elections. See \
     docs/guide/emergencies.md#a-disk-was-replaced.";
 
 fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
@@ -137,39 +138,45 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
         Cause::Lagging(id) => (
             Check::ReplicaLagging,
             Some(id),
-            format!("Broker {id} runs, but has replicas that are not in sync"),
+            format!("Broker {id} is running, but has replicas that are not in sync"),
             format!(
-                "After a restart, wait. Otherwise check the log and the disk of broker {id}. The \
-                 cause can also be a leader that it does not reach: {}.",
+                "If the broker has just restarted, wait. Otherwise check the log and the disk of \
+                 broker {id}. The cause can also be a leader that it cannot reach (broker ids: \
+                 {}).",
                 list(others(subject, lists, id, |it| vec![it.leader()]))
             ),
         ),
         Cause::Unfollowed(id) => (
             Check::FollowersLagging,
             Some(id),
-            format!("Broker {id} leads partitions whose followers all run, but are not in sync"),
             format!(
-                "If the followers have restarted, wait. Otherwise check that they reach broker \
-                 {id} at its advertised.listeners, and its log and its disk."
+                "Broker {id} leads partitions whose followers are all running, but not in sync"
+            ),
+            format!(
+                "If the followers have restarted, wait. Otherwise check that they can reach broker \
+                 {id} at its advertised.listeners, and check its log and its disk."
             ),
         ),
         Cause::NoCandidate if is_waiting => (
             Check::ComparingReplicas,
             None,
-            "An election waits for a comparison of the replicas".to_owned(),
+            "A leader election is waiting for a comparison of the replicas' logs".to_owned(),
             WAIT_ADVICE.to_owned(),
         ),
         Cause::NoCandidate => (
             Check::NoCandidate,
             None,
-            "All replicas of a partition run, but none is known to have all messages".to_owned(),
+            "All replicas of a partition are online, but none is known to have all \
+             messages"
+                .to_owned(),
             "Only an unclean election helps, and it can lose messages.".to_owned(),
         ),
         Cause::Reassignment => (
             Check::ReassignmentBlocksWrites,
             None,
             "A reassignment raises the number of replicas that must be in sync".to_owned(),
-            "Wait until a new replica has caught up, raise its throttle, or cancel the move."
+            "Wait until a new replica has caught up, raise its throttle, or cancel the \
+             reassignment."
                 .to_owned(),
         ),
     };
@@ -219,9 +226,9 @@ fn add_progress(subject: &Subject<'_>, finding: &mut Finding, cause: Cause, list
     if !known.is_empty() && known.iter().all(|progress| progress.is_stuck) {
         let leaders = list(others(subject, lists, -1, |state| vec![state.leader()]));
         finding.advice = format!(
-            "Read the errors of ReplicaFetcher in the follower's log. Check its disk, and its way \
-             to the leaders ({leaders}): their advertised.listeners, the certificates and the \
-             login."
+            "Look for ReplicaFetcher errors in the follower's log. Check its disk, and its \
+             connections to the leaders ({leaders}): their advertised.listeners, the certificates \
+             and the credentials."
         );
         finding
             .remedies
@@ -300,11 +307,11 @@ fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Li
         finding.advice = format!("Stop broker {id} now: it is starting without a log directory.");
     }
     finding.advice += if subject.quorum().leader_has(Protection::ReplacedDisks) {
-        " If its data is lost, first elect another replica: on a new disk, it leads only where \
-         unclean elections are enabled."
+        " If its data is lost, first elect another replica: on a new disk, it is elected only \
+         where unclean elections are enabled."
     } else {
-        " If its data is lost, first elect another replica: on a new disk, it can lead and erase \
-         the other replicas."
+        " If its data is lost, first elect another replica: on a new disk, it can be elected and \
+         erase the other replicas."
     };
 }
 
@@ -370,7 +377,7 @@ fn silent_brokers(subject: &Subject<'_>) -> Vec<Finding> {
         let since = Some(Since::exactly(time));
         let clause = Since::clause(since, subject.now);
         let text = format!("Broker {id} is not fenced, but has fetched no metadata{clause}.");
-        let advice = "Check that it runs. Its partitions may be worse off than they are shown.";
+        let advice = "Check that it is running. Its partitions may be in a worse state than shown.";
         Finding {
             since,
             ends_with_since: true,
@@ -395,11 +402,11 @@ fn unconfirmed_brokers(subject: &Subject<'_>) -> Option<Finding> {
     let brokers =
         Vec::from_iter(missing.filter(|id| lacks_log || subject.timeline.precedes_leader(*id)));
     let text = format!(
-        "{} not fetched metadata from the present leader yet, such as broker {}.",
+        "{} not fetched metadata from the current active controller yet, such as broker {}.",
         count(brokers.len(), "broker") + if brokers.len() == 1 { " has" } else { " have" },
         brokers.first()?
     );
-    let advice = "Try again in some seconds: a broker that has died is fenced then.";
+    let advice = "Try again in a few seconds: a broker that has died will be fenced by then.";
     Some(Finding {
         brokers,
         ..Finding::new(Check::BrokerUnconfirmed, Severity::Unknown, text, advice)

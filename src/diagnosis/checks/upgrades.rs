@@ -47,17 +47,18 @@ fn min_isr_in_files(subject: &Subject<'_>) -> Option<Finding> {
         .filter(|value| is_open && *value > 1)?;
     let text = format!(
         "The brokers have {MIN_ISR}={value}, but the cluster has no default. Turning on \
-         {ELR_VERSION} replaces that value by the controller's, which is 1 unless its file has \
-         another."
+         {ELR_VERSION} replaces that value with the controller's, which is 1 unless its \
+         server.properties sets another."
     );
     // A stopped broker can have a higher value, which the command would lower.
     let all = subject.facts.broker_settings(image);
     let equal = all.filter(|(_, own)| own.get(MIN_ISR) == Some(&value.to_string()));
     let are_equal = equal.count() == image.brokers().len();
     let advice = match are_equal {
-        true => "Before that step of a Kafka upgrade, store the value as the default:",
+        true => "Before that step of a Kafka upgrade, set the value as the cluster-wide default:",
         false => {
-            "Before that step of a Kafka upgrade, choose one value, and store it as the default."
+            "Before that step of a Kafka upgrade, choose one value, and set it as the cluster-wide \
+             default."
         }
     };
     let action = Action::SetConfig(
@@ -116,7 +117,7 @@ fn levels(subject: &Subject<'_>) -> Vec<Finding> {
             "All {} {who} support {METADATA_VERSION} {name}; the cluster uses {uses}.",
             BTreeSet::from_iter(nodes.iter().map(|it| it.1)).len()
         );
-        let wait = with_own_limit("Wait until all brokers run.", common);
+        let wait = with_own_limit("Wait until all brokers are running.", common);
         found.push(match image.brokers().values().all(|it| it.is_active()) {
             true => Finding {
                 remedies: vec![Action::UpgradeFeature(METADATA_VERSION, common).into()],
@@ -170,9 +171,11 @@ fn features_behind(
     );
     // The controller would write its own minimum as the default, over that of the brokers' files.
     let is_risky = |name| name == ELR_VERSION && subject.counts.default_min_isr.assumed().is_some();
-    let mut advice = "Raise those that you want while all nodes run.".to_owned();
+    let mut advice = "Upgrade the features that you want while all nodes are running.".to_owned();
     if behind.iter().any(|it| is_risky(it.0)) {
-        advice += &format!(" Before {ELR_VERSION}, set min.insync.replicas for all brokers.");
+        advice += &format!(
+            " Before you enable {ELR_VERSION}, set a cluster-wide default for min.insync.replicas."
+        );
     }
     // A controller refuses a level unless it knows that all voters support it.
     let all_run = are_known && image.brokers().values().all(|it| it.is_active());

@@ -44,12 +44,12 @@ impl Obstacle {
 
     fn sentence(self) -> String {
         match self {
-            Self::NoReplica => "No replica can lead. `kraftd status` has the remedies.".to_owned(),
+            Self::NoReplica => "No replica can lead. `kraftd status` shows the fixes.".to_owned(),
             Self::Unanswered(id) => format!(
-                "Broker {id} may have the best log, but has not answered. Mend the cause in its \
-                 line, such as a missing right, and try again. --bootstrap-server and \
-                 --broker-config name another listener and login. As a last resort, \
-                 --allow-unanswered elects without the answer."
+                "Broker {id} may have the best log, but has not responded. Fix the cause shown for \
+                 that broker, such as a missing ACL, and try again. Use --bootstrap-server and \
+                 --broker-config for another listener and other credentials. As a last resort, \
+                 --allow-unanswered elects without its response."
             ),
             Self::Undecided => "No replica is known to have all messages of the others, so you \
                  must choose. Compare what each election would do, and name its broker with \
@@ -60,12 +60,13 @@ impl Obstacle {
                  `--execute --accept-recommended`."
                 .to_owned(),
             Self::Replaced(id) => format!(
-                "Broker {id} has messages that the broker of --broker lacks, and a kraftd \
+                "Broker {id} has messages that the broker given with --broker lacks, and a kraftd \
                  controller would elect it instead. Name broker {id}, or stop it first."
             ),
             Self::Cordoned(id) => format!(
-                "The order must change, but the controller refuses a list with the cordoned broker \
-                 {id}. Stop the running brokers that precede the best replica, then try again."
+                "The replica order must change, but the controller refuses an assignment with the \
+                 cordoned broker {id}. Stop the running brokers that precede the best replica in \
+                 that order, then try again."
             ),
             Self::Empty(id) => format!(
                 "The replica on broker {id} is empty. Start another replica, or give up the \
@@ -74,16 +75,18 @@ impl Obstacle {
             Self::OnNewDisk(id) => format!(
                 "Broker {id} has the best log, but in a new directory. Start the other replicas, \
                  then try again. If one cannot return, and only if you copied the files of all \
-                 partitions, set {TRUSTED_DISKS}={id} for all brokers. That key also lets each \
-                 empty replica of broker {id} lead, and erase those that do not answer."
+                 partitions, set {TRUSTED_DISKS}={id} for all brokers. That config also lets each \
+                 empty replica of broker {id} become leader, and erase the replicas that do not \
+                 respond."
             ),
             Self::Preferred(id) => format!(
                 "Kafka elects broker {id} in any order of the replicas, because it was the last \
                  leader. Stop broker {id}, then try again."
             ),
             Self::Comparing(id) => format!(
-                "The controller compares the logs. Unless it reaches the best replica too, broker \
-                 {id} leads with a worse log. To be safe, stop broker {id} now, then try again."
+                "The controller is comparing the logs. Unless it reaches the best replica too, it \
+                 will elect broker {id} with a worse log. To be safe, stop broker {id} now, then \
+                 try again."
             ),
             Self::Demoted(id) => {
                 format!(
@@ -92,9 +95,10 @@ impl Obstacle {
                 )
             }
             Self::Unregistered(id) => format!(
-                "The order must change, but the controller refuses a list with the unregistered \
-                 broker {id}. --drop-unregistered removes that replica, unless a reassignment \
-                 removes the best one. Or stop the brokers that precede the best replica."
+                "The replica order must change, but the controller refuses an assignment with the \
+                 unregistered broker {id}. --drop-unregistered removes that replica, unless a \
+                 reassignment removes the best one. Or stop the brokers that precede the best \
+                 replica."
             ),
         }
     }
@@ -139,26 +143,26 @@ impl Replica {
             (Some(Ok(Ok(log))), _) if self.can_lead => format!("has a log that {log}"),
             (Some(Ok(Ok(log))), _) => format!("cannot lead; the log in its new directory {log}"),
             (Some(Ok(Err(NoLogEnd::Denied))), _) => {
-                "has refused: the user needs READ on the topic".into()
+                "has denied the query: the principal needs READ on the topic".into()
             }
             (Some(Ok(Err(NoLogEnd::Throttled))), _) => {
-                "has throttled the query: the user needs a higher quota in consumer_byte_rate or \
-                 request_percentage"
+                "has throttled the query: the principal needs a higher quota for \
+                 consumer_byte_rate or request_percentage"
                     .into()
             }
             (Some(Ok(_)), _) if self.can_lead => {
                 "has not loaded the replica, or has outdated metadata".into()
             }
             (Some(Ok(_)), _) => "has the replica in an offline log directory".into(),
-            (Some(Err(why)), _) => format!("has not answered: {}", why.trim_end_matches('.')),
+            (Some(Err(why)), _) => format!("has not responded: {}", why.trim_end_matches('.')),
             (None, _) if self.is_starting => "is starting".into(),
-            (None, _) if self.is_cut_off => "runs, but does not reach the controller".into(),
+            (None, _) if self.is_cut_off => "is running, but cannot reach the controller".into(),
             (None, ReplicaPhase::Down(BrokerPhase::Unregistered)) => "is not registered".into(),
             (None, ReplicaPhase::Down(BrokerPhase::ShuttingDown)) => "is shutting down".into(),
             (None, _) => "is fenced".into(),
         };
         let claim = match self.is_complete {
-            true => " It was in sync to the end.",
+            true => " It was in sync until the partition went offline.",
             false => "",
         };
         format!("Broker {} {state}.{claim}", self.broker)
@@ -238,15 +242,15 @@ impl Case {
         parts.extend(guess.map(|id| format!("broker {id} is only a guess from the metadata")));
         parts.extend(
             self.recommended
-                .map(|id| format!("broker {id} is recommended, without a proof")),
+                .map(|id| format!("broker {id} is recommended, but not provably the best")),
         );
         format!("{}: {}.", self.partition, parts.join("; "))
     }
 
     fn isr_sentence(&self) -> String {
         let Some(longest) = self.longest_in_sync() else {
-            return "The metadata log does not show which of the replicas that answered stayed in \
-                    sync longest: they left the ISR together, or before that log begins."
+            return "The metadata log does not show which of the responding replicas stayed in sync \
+                    longest: they left the ISR together, or before that log begins."
                 .to_owned();
         };
         let newer = self.replicas.iter().find(|other| {
@@ -257,14 +261,18 @@ impl Case {
             _ if longest.is_new || !longest.can_lead => {
                 " But its replica is in a new directory, and may lack messages.".to_owned()
             }
-            Some(id) => format!(" But it may have lost its tail: broker {id} has a newer log."),
+            Some(id) => {
+                format!(" But it may have lost the end of its log: broker {id} has a newer log.")
+            }
             None if self.follows_doubtful_election => {
-                " But it may lack older messages: the topic has had a doubtful election.".to_owned()
+                " But it may lack older messages: the topic has had an election that may have lost \
+                 some."
+                    .to_owned()
             }
             None => String::new(),
         };
         let id = longest.broker;
-        format!("Of the replicas that answered, broker {id} stayed in sync longest.{warning}")
+        format!("Of the replicas that responded, broker {id} stayed in sync longest.{warning}")
     }
 
     /// What helps to weigh the `costs`.

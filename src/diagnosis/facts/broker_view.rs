@@ -55,11 +55,12 @@ pub struct Lack {
     pub is_final: bool,
 }
 
-const GRANT: &str = "The login needs DESCRIBE and DESCRIBE_CONFIGS on the cluster and on all \
+const GRANT: &str = "The principal needs DESCRIBE and DESCRIBE_CONFIGS on the cluster and on all \
     topics, and no ACL that denies them: see docs/clients-port.md.";
-const START: &str = "Start or repair that broker, or ask with --bootstrap-controller. The brokers \
-    do not list their ACLs, so the login's rights cannot settle the question.";
-const USE_LOG: &str = "Look again in a minute. Until then, only the controllers' log can tell.";
+const START: &str = "Start or repair that broker, or use --bootstrap-controller. The brokers do \
+    not list their ACLs, so kraftd cannot tell whether this principal sees all topics.";
+const USE_LOG: &str =
+    "Check again in a minute. Until then, only the controllers' metadata log has the full state.";
 
 impl Lack {
     const fn of_right(text: String) -> Self {
@@ -108,10 +109,12 @@ impl BrokerView {
         Some(match self.refusal? {
             _ if self.has_zookeeper => "the cluster uses ZooKeeper, not KRaft".to_owned(),
             ErrorCode::ClusterAuthorizationFailed => {
-                "the login lacks DESCRIBE on the cluster".to_owned()
+                "the principal lacks DESCRIBE on the cluster".to_owned()
             }
-            ErrorCode::UnsupportedVersion => "the broker does not offer DescribeQuorum".to_owned(),
-            code => format!("no active controller answers the broker ({code})"),
+            ErrorCode::UnsupportedVersion => {
+                "the broker does not support DescribeQuorum".to_owned()
+            }
+            code => format!("no active controller responds to the broker ({code})"),
         })
     }
 
@@ -127,14 +130,14 @@ impl BrokerView {
         };
         let why = self.why_refused().unwrap_or_else(|| difference.to_owned());
         let text = format!(
-            "The metadata of the broker at {} may be old: {why}.",
+            "The metadata of the broker at {} may be outdated: {why}.",
             self.address
         );
         (!self.is_current).then(|| match self.refusal {
             Some(ErrorCode::ClusterAuthorizationFailed) => Lack::of_right(text),
             _ if self.has_zookeeper => Lack {
                 text,
-                advice: "Most checks need the migration to KRaft.",
+                advice: "Most checks work only after the migration to KRaft.",
                 is_final: true,
             },
             _ => Lack {
@@ -154,7 +157,7 @@ impl BrokerView {
         let topics = self.hidden_topics.get(&broker).unwrap_or(&unknown);
         if let Some(hidden) = topics.value().filter(|hidden| **hidden > 0) {
             return Some(Lack::of_right(format!(
-                "Broker {broker} has {} that this login cannot see.",
+                "Broker {broker} has {} that this principal cannot see.",
                 count(*hidden, "topic")
             )));
         }
@@ -167,7 +170,9 @@ impl BrokerView {
             Some(_) => Lack {
                 // The broker may be about to return.
                 is_final: false,
-                ..Lack::of_right(format!("{text} The login may not describe all topics."))
+                ..Lack::of_right(format!(
+                    "{text} The principal lacks DESCRIBE on some topics."
+                ))
             },
             None => Lack {
                 advice: START,
@@ -191,7 +196,7 @@ impl BrokerView {
         let topics = count(self.topics_without_settings, "topic");
         (self.topics_without_settings > 0).then(|| {
             Lack::of_right(format!(
-                "The login lacks DESCRIBE_CONFIGS on {topics}, so {MIN_ISR} is unknown."
+                "The principal lacks DESCRIBE_CONFIGS on {topics}, so {MIN_ISR} is unknown."
             ))
         })
     }
@@ -213,8 +218,8 @@ impl BrokerView {
     /// Where the view comes from.
     pub fn origin(&self, image: &Image) -> String {
         format!(
-            "This answer has only what the broker at {} tells this user: {}. Topics on which the \
-             user lacks DESCRIBE are missing.",
+            "This output has only what the broker at {} shows to this principal: {}. Topics on \
+             which the principal lacks DESCRIBE are missing.",
             self.address,
             count(image.topic_count(), "topic")
         )

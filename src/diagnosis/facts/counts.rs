@@ -381,7 +381,7 @@ mod tests {
             broker_id: 2,
             ..RegisterBrokerRecord::default()
         };
-        let assumed = "min ISR is in the brokers' files; assuming 1";
+        let assumed = "min ISR is in the brokers' server.properties; assuming 1";
         let (mut image, mut counts) = (Image::empty(), Counts::default());
         for (record, below, text) in [
             (topic(), 0, assumed),

@@ -149,7 +149,11 @@ pub(super) fn all_reasons(detail: &str) -> impl Iterator<Item = Reason> {
 }
 
 fn reason_of(part: &Part) -> Option<Reason> {
-    let newer = || Reason::Other("a newer release of kraftd reports a gap".to_owned());
+    let newer = || {
+        Reason::Other(
+            "a newer release of kraftd reports a reason that this one does not know".to_owned(),
+        )
+    };
     let has_code = |reason: &Reason| matches!(code_of(reason), (code, _) if code == part.gap);
     (part.gap != 0).then(|| {
         all_reasons(&part.detail)

@@ -46,10 +46,7 @@ pub(super) fn log(subject: &Subject<'_>) -> Missing {
     let source = &subject.facts.source;
     let obstacle = source.obstacle.as_ref();
     let why = obstacle.map(|why| format!(". {}", why.text.trim_end_matches('.')));
-    let clause = format!(
-        "this view has only what the brokers tell{}",
-        why.unwrap_or_default()
-    );
+    let clause = format!("kraftd has broker access only{}", why.unwrap_or_default());
     because(source.broker_view().is_some(), &clause)
 }
 

@@ -48,24 +48,24 @@ needs! {
         History "past events" history;
         AllTopics "hidden topics" all_topics;
         Moves "reassignments" moves;
-        TopicSettings "the settings of topics" topic_settings;
+        TopicSettings "topic configs" topic_settings;
     }
     is_of_quorum = true {
         Leader "the quorum" |_| Vec::new();
         Voters "the voters' views" |subject| subject.at_voters(|_| None);
-        OwnViews "links and refused clients" own_views;
+        OwnViews "voter connections and refused clients" own_views;
         Storage "the controllers' storage" |subject| subject.at_voters(VoterFacts::storage_gap);
-        VoterSettings "the controllers' files" voter_settings;
+        VoterSettings "static controller configs" voter_settings;
     }
     is_of_quorum = false {
         Disks "disks" disks::missing;
-        LogEnds "the progress of replicas" replication::missing_log_ends;
+        LogEnds "replica progress" replication::missing_log_ends;
         Delays "slow brokers" replication::missing_delays;
         Responses "response times" responses::missing;
         Samples "sick brokers" samples;
-        Settings "the brokers' files" file::missing;
-        InForce "the settings in force" in_force::missing;
-        Entrance "the clients' listener" entrance::missing;
+        Settings "static broker configs" file::missing;
+        InForce "effective configs" in_force::missing;
+        Entrance "the client listener" entrance::missing;
         Certificates "the brokers' certificates" entrance::missing_certificates;
         Coordinators "group coordinators" coordinators::missing;
         Transactions "open transactions" transactions::missing;
@@ -105,7 +105,7 @@ fn history(subject: &Subject<'_>) -> Missing {
 fn all_topics(subject: &Subject<'_>) -> Missing {
     let view = subject.facts.source.broker_view();
     let may_hide = view.is_some_and(|view| view.why_any_hidden(subject.image()).is_some());
-    because(may_hide, "nothing proves that this login sees all topics")
+    because(may_hide, "this principal may lack DESCRIBE on some topics")
 }
 
 fn moves(subject: &Subject<'_>) -> Missing {
@@ -119,7 +119,7 @@ fn topic_settings(subject: &Subject<'_>) -> Missing {
     let topics = count(hidden, "topic");
     because(
         hidden > 0,
-        &format!("the login lacks DESCRIBE_CONFIGS on {topics}"),
+        &format!("the principal lacks DESCRIBE_CONFIGS on {topics}"),
     )
 }
 
@@ -162,7 +162,9 @@ impl Subject<'_> {
 
     fn missing(&self, need: Need) -> Missing {
         match need.is_of_quorum() {
-            true if self.quorum().leader.is_none() => because(true, "no report from a leader"),
+            true if self.quorum().leader.is_none() => {
+                because(true, "no report from the quorum leader")
+            }
             false if matches!(self.facts.source.kind, SourceKind::Nothing) => {
                 because(true, "no metadata")
             }

@@ -24,29 +24,34 @@ impl ClusterFacts {
 
 pub(crate) fn sentence(progress: &Progress) -> String {
     let start = format!(
-        "Broker {} lacks about {}",
+        "Broker {} is about {} behind",
         progress.broker,
         count(progress.lag, "message")
     );
     let idle = span(progress.idle_ms.unsigned_abs());
     let per_second = progress.copied.saturating_mul(1_000) / progress.span_ms.max(1);
-    let rate = format!("copies {} a second", count(per_second.max(1), "message"));
+    let rate = format!(
+        "replicates {} a second",
+        count(per_second.max(1), "message")
+    );
     match progress.left_ms() {
         _ if progress.lag == 0 && progress.is_stuck => format!(
-            "Broker {} has had all messages for {idle}, so waiting does not help. Its leaders may \
-             also fail to report the ISR to the controller.",
+            "Broker {} has been caught up for {idle} without joining the ISR, so waiting does not \
+             help. Its leaders may be failing to report the ISR to the controller.",
             progress.broker
         ),
         _ if progress.lag == 0 => format!("Broker {} has all messages.", progress.broker),
         _ if progress.is_stuck => {
-            format!("{start}, and has copied nothing for {idle}, so waiting does not help.")
+            format!("{start}, and has replicated nothing for {idle}, so waiting does not help.")
         }
         _ if progress.copied == 0 && progress.idle_ms.unsigned_abs() >= STUCK_MS => {
-            format!("{start}, and has copied nothing for {idle}, perhaps because of a throttle.")
+            format!(
+                "{start}, and has replicated nothing for {idle}, perhaps because of a throttle."
+            )
         }
         _ if progress.copied == 0 => format!("{start}; its rate is not known yet."),
         Some(ms) => format!(
-            "{start}, and {rate}: about {} are left.",
+            "{start}, and {rate}: it needs about {} more.",
             span(ms.max(2_000))
         ),
         None => format!("{start}, and {rate}, but producers write as fast or faster."),

@@ -37,15 +37,16 @@ const OVERRIDDEN_MAX: usize = 50;
 pub const SHARED: [(&str, &str); 4] = [
     (
         AUTHORIZER,
-        "Brokers and controllers can then decide differently on one user.",
+        "Brokers and controllers can then authorize the same principal differently.",
     ),
     (
         "principal.builder.class",
-        "A controller can then fail to read the user of a forwarded request.",
+        "A controller can then fail to read the principal of a forwarded request.",
     ),
     (
         "remote.log.storage.system.enable",
-        "The controller then judges the tiered storage of topics by the wrong value.",
+        "The controller then validates the tiered storage configs of topics against the wrong \
+         value.",
     ),
     (
         "unstable.feature.versions.enable",

@@ -62,10 +62,10 @@ impl Source {
 pub fn files_end(end: Applied, now: Timestamp) -> String {
     match end.time.0 > 0 {
         true => format!(
-            "The files end at {} (offset {})",
+            "The metadata log ends at {} (offset {})",
             clock(end.time, now),
             number(end.offset)
         ),
-        false => "The files have no time".to_owned(),
+        false => "The metadata log has no timestamp".to_owned(),
     }
 }

@@ -72,7 +72,7 @@ impl Move<'_> {
         if state.replicas().iter().any(is_catching_up) {
             return Err(FailureKind::Invalid.with(format!(
                 "A reassignment may be moving {}. Wait until its replicas are in sync, or try \
-                 again with DESCRIBE on the cluster while a controller leads.",
+                 again with DESCRIBE on the cluster while there is an active controller.",
                 PartitionName::of(topic, index)
             )));
         }
@@ -224,14 +224,14 @@ fn lack_of_space(space: &Space, loads: &[Load], moves: &[Move<'_>]) -> Vec<Strin
         let (id, spare) = (load.broker, space.spare(load.broker)?);
         match load.bytes > spare {
             true if space.is_guessed(id) => Some(format!(
-                "The plan may fill broker {id} beyond {DISK_WARN}: the broker gets {}, and has {} \
-                 below that level if its equal log directories share a volume.",
+                "The plan may fill broker {id} beyond {DISK_WARN}: the broker receives {}, and has \
+                 room for {} if its log directories of equal size share one volume.",
                 bytes(load.bytes),
                 bytes(spare)
             )),
             true => Some(format!(
-                "The plan must fill broker {id} beyond {DISK_WARN}: the broker gets {}, and has \
-                 {} below that level. Free or add space first.",
+                "The plan must fill broker {id} beyond {DISK_WARN}: the broker receives {}, and \
+                 has room for {}. Free or add space first.",
                 bytes(load.bytes),
                 bytes(spare)
             )),
@@ -241,7 +241,10 @@ fn lack_of_space(space: &Space, loads: &[Load], moves: &[Move<'_>]) -> Vec<Strin
         }
     });
     overfilled
-        .chain(sentence(&unknown, "will move with an unknown size"))
+        .chain(sentence(
+            &unknown,
+            "will be reassigned, but their size is unknown",
+        ))
         .collect()
 }
 
@@ -371,10 +374,10 @@ fn sentence(listed: &Listed, what: &str) -> Option<String> {
 }
 
 const REASONS: [&str; 5] = [
-    "cannot move without a leader",
-    "cannot move during a reassignment",
-    "cannot move while another of the brokers is down or cordoned; start or uncordon that \
-     one, or drain it too",
+    "cannot be reassigned without a leader",
+    "cannot be changed until the current reassignment ends",
+    "cannot be reassigned while another broker with a replica is down or cordoned; start or \
+     uncordon that one, or drain it too",
     "cannot move all replicas: too few other brokers are usable",
     "cannot move all replicas without using fewer racks; --disable-rack-aware allows that",
 ];
@@ -459,11 +462,11 @@ fn warnings(
     let is_down = |id: &&i32| !runs(id) || request.silent.contains(id);
     let all = [
         refused.iter().find(is_down).map(|id| {
-            format!("Execute it without --throttle: Kafka's tool would wait for broker {id}.")
+            format!("Execute the plan without --throttle: Kafka's tool would wait for broker {id}.")
         }),
         (!refused.is_empty()).then(|| {
             let who = brokers_have(&refused);
-            format!("{who} to run and be uncordoned before a rollback.")
+            format!("{who} to be running and uncordoned before you can roll the plan back.")
         }),
         sentence(
             &blocked,
@@ -471,12 +474,12 @@ fn warnings(
         ),
         sentence(
             &unknown,
-            "may reject acks=all during the move; pass the brokers' min.insync.replicas with \
-             --min-isr",
+            "may reject acks=all during the reassignment; pass the brokers' min.insync.replicas \
+             with --min-isr",
         ),
         sentence(
             &tight,
-            "will have no replica beyond min ISR, so any restart stops their writes",
+            "will have no more replicas than min ISR, so any broker restart stops their writes",
         ),
         (!unusable.is_empty()).then(|| {
             let who = brokers_have(&unusable);
@@ -531,8 +534,9 @@ fn cautions(policy: SafeguardPolicy<'_>, moves: &[Move<'_>]) -> Vec<String> {
         }),
         beyond.filter(|it| !it.is_empty()).map(|ids| {
             format!(
-                "{} too little space below {BROKER_PARTITIONS_MAX}, so the controller may refuse \
-                 moves. Raise the limit, or demote a broker that you drain.",
+                "{} too many replicas for {BROKER_PARTITIONS_MAX} during this plan, so the \
+                 controller may refuse reassignments. Raise the limit, or demote a broker that you \
+                 drain.",
                 brokers_have(&ids)
             )
         }),

@@ -17,7 +17,7 @@ pub struct Exemption {
 }
 
 impl Exemption {
-    pub(super) const CHOICE: &str = "An earlier move could cost such a topic messages: see \
+    pub(super) const CHOICE: &str = "An earlier failover could lose messages in such a topic: see \
         docs/guide/protections.md#crash-detection";
 
     /// `None` if no broker is exempt. Reads the partitions of the topics with unclean elections.
@@ -34,8 +34,8 @@ impl Exemption {
     pub(super) fn clause(&self) -> String {
         let count = self.brokers.len();
         format!(
-            "after a crash of {} {}{}, all leaders move only when the session ends, as under Java, \
-             because a topic such as {} allows unclean elections",
+            "after a crash of {} {}{}, leaders fail over only after the session timeout, as with \
+             the Java controller, because a topic such as {} allows unclean elections",
             form(count, "broker", "brokers"),
             list(self.brokers.iter().take(NAMED_MAX)),
             if count > NAMED_MAX { " and more" } else { "" },

@@ -229,7 +229,10 @@ impl Means<'_> {
     /// Fails if the key has the value that turns a protection off.
     fn check_key(&self, key: &str, is_on: bool) -> Checked {
         let value = quote(self.policy.value(key).unwrap_or_default());
-        let remedy = format!("Remove {key} from the file, or with kafka-configs.sh if set there.");
+        let remedy = format!(
+            "Remove {key} from server.properties, or with kafka-configs.sh if it \
+            is a dynamic config."
+        );
         match is_on {
             true => Ok(()),
             false => lack(Force::Off, format!("{key}={value}"), remedy),
@@ -254,11 +257,11 @@ impl Means<'_> {
     fn check_tried(&self, has_result: impl Fn(&Trial) -> bool) -> Checked {
         let is_open = |id: &i32| !self.trials.get(id).is_some_and(&has_result);
         match Vec::from_iter(self.active().filter(is_open)).as_slice() {
-            _ if self.active().next().is_none() => lack(Force::Unknown, "no broker runs", ""),
+            _ if self.active().next().is_none() => lack(Force::Unknown, "no broker is running", ""),
             [] => Ok(()),
             ids => lack(
                 Force::Unknown,
-                format!("{} not answered yet", brokers_have(ids)),
+                format!("{} not responded yet", brokers_have(ids)),
                 "",
             ),
         }
@@ -268,11 +271,14 @@ impl Means<'_> {
         self.check_key(CRASH_DETECTION, self.policy.detects_crashes())?;
         let closed = self.brokers_with(|trial| trial.has_open_port == Some(false));
         if !closed.is_empty() {
-            let reason = format!("{} no listener that it reaches", brokers_have(&closed));
+            let reason = format!(
+                "{} no listener that the controller can reach",
+                brokers_have(&closed)
+            );
             return lack(
                 Force::Off,
                 reason,
-                "Let it connect to one advertised listener of each.",
+                "Let the controller connect to one advertised listener of each broker.",
             );
         }
         self.check_tried(|trial| trial.has_open_port.is_some())
@@ -324,7 +330,7 @@ impl Means<'_> {
         match self.brokers_with(has_answered).is_empty() {
             true => lack(
                 Force::Unknown,
-                "there is no topic with a leader to try",
+                "there is no topic with a leader on which to test the permissions",
                 "Create a topic, or wait until one has a leader.",
             ),
             // Only READ is denied, which this protection does not need.
@@ -336,11 +342,11 @@ impl Means<'_> {
     fn check_doubts(&self) -> Checked {
         let what = match self.doubts.untried(self.trials).max() {
             None => return Ok(()),
-            Some(None) => "its login".to_owned(),
+            Some(None) => "its credentials".to_owned(),
             Some(Some(topic)) => format!("the topic {topic}"),
         };
-        let reason = format!("it has not tried {what} with the present rights yet");
-        let remedy = "Try again in some seconds. Only a topic with a leader can be tried.";
+        let reason = format!("the controller has not tested {what} with the current ACLs yet");
+        let remedy = "Try again in a few seconds. Only a topic with a leader can be tested.";
         lack(Force::Unknown, reason, remedy)
     }
 
@@ -348,7 +354,7 @@ impl Means<'_> {
         let denying = self.brokers_with(Trial::denies_cluster);
         if !denying.is_empty() {
             let reason = format!(
-                "{} denied it DESCRIBE or DESCRIBE_CONFIGS on the cluster",
+                "{} denied the controller DESCRIBE or DESCRIBE_CONFIGS on the cluster",
                 brokers_have(&denying)
             );
             return lack(
@@ -382,17 +388,20 @@ impl Means<'_> {
         let (what, remedy) = match (obstacle, self.policy.value(BROKER_CLIENT_LISTENER)) {
             (Obstacle::NoListener, None) => ("no PLAINTEXT listener".to_owned(), login_remedy()),
             (Obstacle::NoListener, Some(name)) => (
-                format!("no listener {} with the protocol of its login", quote(name)),
                 format!(
-                    "Correct {BROKER_CLIENT_LISTENER}, or security.protocol in the file of \
-                     {BROKER_CLIENT_CONFIG}, and restart the controller."
+                    "no listener {} with the security.protocol of the controller's client config",
+                    quote(name)
+                ),
+                format!(
+                    "Correct {BROKER_CLIENT_LISTENER}, or security.protocol in the \
+                     {BROKER_CLIENT_CONFIG} file, and restart the controller."
                 ),
             ),
             (Obstacle::Query(QueryFailure::Rejected(why)), _) => (
-                format!("rejected it ({why})"),
+                format!("rejected the controller ({why})"),
                 format!(
-                    "Create its user at the brokers. Or correct the file of \
-                     {BROKER_CLIENT_CONFIG}, and restart the controller."
+                    "Create the controller's user on the brokers. Or correct the \
+                     {BROKER_CLIENT_CONFIG} file, and restart the controller."
                 ),
             ),
             (Obstacle::Query(QueryFailure::BrokerCertificate(why)), _) => (
@@ -402,11 +411,11 @@ impl Means<'_> {
                     .to_owned(),
             ),
             (Obstacle::Query(QueryFailure::Unidentified), _) => (
-                "denied it DESCRIBE_CONFIGS on the cluster".to_owned(),
+                "denied the controller DESCRIBE_CONFIGS on the cluster".to_owned(),
                 self.allow(|rights| rights.for_cluster()),
             ),
             (Obstacle::Query(QueryFailure::Failed(why)), _) => (
-                format!("not answered it ({why})"),
+                format!("not responded to the controller ({why})"),
                 format!("Open that port, or name another listener in {BROKER_CLIENT_LISTENER}."),
             ),
             (Obstacle::NoDescribe(_) | Obstacle::NoRead(_), _) => {
@@ -415,7 +424,7 @@ impl Means<'_> {
                 let names = examples(&Vec::from_iter(&topics), topics.len());
                 let noun = form(topics.len(), "topic", "topics");
                 (
-                    format!("denied it READ on the {noun} {names}"),
+                    format!("denied the controller READ on the {noun} {names}"),
                     self.allow(|rights| rights.for_topics(Operation::Read, &topics)),
                 )
             }
@@ -426,8 +435,9 @@ impl Means<'_> {
 
 fn login_remedy() -> String {
     format!(
-        "Give it a login: set {BROKER_CLIENT_LISTENER} and {BROKER_CLIENT_CONFIG} in its file, and \
-         restart it. See docs/guide/switch.md#2-give-the-controllers-a-login"
+        "Give the controller credentials for the brokers: set {BROKER_CLIENT_LISTENER} and \
+         {BROKER_CLIENT_CONFIG} in its server.properties, and restart it. See \
+         docs/guide/switch.md#2-give-the-controllers-a-login"
     )
 }
 

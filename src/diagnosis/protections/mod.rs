@@ -51,10 +51,12 @@ impl Table {
         let column = |id: NodeId| {
             let reported = quorum.protections.get(&id);
             let (force, reason, remedy) = match reported {
-                _ if quorum.java_voters.contains(&id) => (Force::Off, "it runs Java", SWITCH),
+                _ if quorum.java_voters.contains(&id) => {
+                    (Force::Off, "it runs the Java controller", SWITCH)
+                }
                 None => (
                     Force::Unknown,
-                    "it has not answered",
+                    "it has not responded",
                     "See `kraftd quorum`.",
                 ),
                 Some(_) => (
@@ -220,6 +222,6 @@ pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
     gaps.retain(|gap| gap.example.force != Force::Unknown);
     let more = if gaps.len() > 1 { ", and more" } else { "" };
     let text = format!("Not protected: {}{more}.", gaps.first()?.headline());
-    let advice = "`kraftd protections` has the reasons and the remedies.";
+    let advice = "`kraftd protections` shows the reasons and the fixes.";
     Some(Finding::advice(Check::ProtectionOff, text, advice))
 }

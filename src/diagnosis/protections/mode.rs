@@ -37,7 +37,7 @@ impl JavaMode {
 
 impl fmt::Display for JavaMode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Java's partition elections ({PROTECTIONS}=false)")?;
+        write!(f, "protections off ({PROTECTIONS}=false)")?;
         if self.exceptions.is_empty() {
             return Ok(());
         }

@@ -373,7 +373,7 @@ impl Rights<'_> {
         let principal = word(&format!("User:{}", self.user.unwrap_or("NAME")));
         let name = match self.user {
             Some(_) => "",
-            None => "NAME is the principal of the login, as the brokers' logs show it. ",
+            None => "NAME is the controller's principal, as the brokers' logs show it. ",
         };
         format!(
             "This ACL locks no client out. {name}Run kafka-acls.sh with your connection flags and \
@@ -392,7 +392,7 @@ impl Rights<'_> {
 
 fn denial(acl: &Acl) -> String {
     format!(
-        "No further ACL helps while this one applies to the login: {}.",
+        "No further ACL helps while this one applies to the controller's principal: {}.",
         describe(acl)
     )
 }
@@ -400,7 +400,7 @@ fn denial(acl: &Acl) -> String {
 fn risk(resource: &str, harm: &str) -> String {
     format!(
         "Some node may have allow.everyone.if.no.acl.found=true, so the first ACL on {resource} \
-         can {harm}. Give that key the same value on all brokers and controllers, and try again. \
-         See {FIRST_ACL}"
+         can {harm}. Give that config the same value on all brokers and controllers, and try \
+         again. See {FIRST_ACL}"
     )
 }

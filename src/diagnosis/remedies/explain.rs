@@ -88,13 +88,14 @@ fn pending(subject: &Subject<'_>, found: FoundPartition<'_>) -> String {
     let (image, quorum) = (subject.image(), subject.quorum());
     let unclean = elected(change(subject.rules(), found), Election::Unclean);
     let text = match unclean.filter(|_| allows_unclean(image)(found.topic.config())) {
-        _ if is_compared(subject, found) => " The controller compares its replicas.".to_owned(),
+        _ if is_compared(subject, found) => " The controller is comparing its replicas.".to_owned(),
         Some(id) => format!(
             " Unclean elections are enabled, so the controller will elect broker {id} by itself, \
              by default within 5 minutes{}.",
             match quorum.is_led_by_java() || subject.policy().compare_ms() == 0 {
                 true => "",
-                false => "; a kraftd controller prefers a better log if the brokers answer",
+                false =>
+                    "; a kraftd controller prefers a more complete replica if the brokers respond",
             }
         ),
         None => String::new(),
@@ -199,26 +200,30 @@ fn replica_line(rules: Rules<'_>, found: FoundPartition<'_>, id: i32) -> String 
         ReplicaPhase::Down(BrokerPhase::ShuttingDown) => "is shutting down",
         ReplicaPhase::Down(_) => "is fenced",
         ReplicaPhase::DirectoryOffline => "has this replica in an offline log directory",
-        _ if is_offline => "runs",
+        _ if is_offline => "is running",
         ReplicaPhase::Leader => "leads",
         ReplicaPhase::InSync => "is in sync",
         ReplicaPhase::Adding => "is a new replica and not in sync yet",
-        ReplicaPhase::Lagging => "runs, but is not in sync",
+        ReplicaPhase::Lagging => "is running, but is not in sync",
     };
     let outlook = match is_offline.then(|| prospect(rules, found, id)) {
         None => "",
         Some(MayLose::Nothing) if phase == ReplicaPhase::Down(BrokerPhase::Fenced) => {
-            " It was in sync to the end, so it can lead; a crash may have cost its last messages."
+            " It was in sync until the partition went offline, so it can lead; a crash may have \
+             lost its last messages."
         }
         Some(MayLose::Nothing) if phase == ReplicaPhase::DirectoryOffline => {
-            " It was in sync to the end, so it can lead if that directory returns."
+            " It was in sync until the partition went offline, so it can lead if that directory \
+             returns."
         }
-        Some(MayLose::Nothing) => " It was in sync to the end, so it can lead.",
+        Some(MayLose::Nothing) => {
+            " It was in sync until the partition went offline, so it can lead."
+        }
         Some(MayLose::LastMessages) => {
-            " It led last, so it can lead, but it may have lost messages."
+            " It was the last leader, so it can lead, but it may have lost messages."
         }
         Some(_) if is_new(rules.image, found, id) => " Its replica is new, and may be empty.",
-        Some(_) => " It may lack messages, so only an unclean election selects it.",
+        Some(_) => " It may lack messages, so only an unclean election can choose it.",
     };
     format!("Broker {id} {state}.{outlook}")
 }

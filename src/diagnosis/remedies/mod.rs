@@ -160,8 +160,8 @@ impl Remedy {
         match &self.action {
             Action::StartBroker(id) => format!("Start broker {id}{data}{risk}."),
             Action::StopBroker(id) if !risk.is_empty() => format!("Stop broker {id} now{risk}."),
-            Action::StopBroker(id) => format!("Stop broker {id} now, before it leads."),
-            Action::Inspect(id) => format!("Check broker {id}, as the finding about it says."),
+            Action::StopBroker(id) => format!("Stop broker {id} now, before it becomes leader."),
+            Action::Inspect(id) => format!("Check broker {id}: see the finding about it."),
             Action::RepairDirectory(id) => {
                 format!("Repair the log directory of broker {id} and restart it{data}{risk}.")
             }
@@ -171,20 +171,24 @@ impl Remedy {
             Action::WaitFor(id) => {
                 format!("Wait until broker {id} has caught up; check its log and throttles{risk}.")
             }
-            Action::AwaitComparison => "Wait: the controller compares the logs, and then elects. \
-                Messages that only a silent replica has are then lost: start missing brokers now."
+            Action::AwaitComparison => "Wait: the controller compares the logs, and then elects a \
+                leader. Messages that only an unresponsive replica has are then lost: start \
+                missing brokers now."
                 .to_owned(),
             Action::ElectUnclean(..) if self.may_lose == MayLose::All => {
-                "Only new replicas run, so an election can lose all messages. `kraftd elect` takes \
-                 an empty one only with --allow-empty."
+                "Only new replicas are online, so an election can lose all messages. `kraftd \
+                 elect` elects an empty replica only with --allow-empty."
                     .to_owned()
             }
             Action::ElectUnclean(_, id) => format!(
-                "As a last resort, let `kraftd elect` find and elect the best log; a guess from \
-                 the metadata is broker {id}. Messages that it lacks are lost."
+                "As a last resort, let `kraftd elect` find and elect the most complete replica; \
+                 the metadata suggests broker {id}. Messages that it lacks are lost."
             ),
             Action::Abandon(..) => {
-                format!("If none of its replicas returns, start it anew on other brokers{risk}.")
+                format!(
+                    "If none of its replicas returns, recreate the partition empty on other \
+                    brokers{risk}."
+                )
             }
             _ => "Run this:".to_owned(),
         }

@@ -58,12 +58,12 @@ impl<'a> Shared<'a> {
         );
         match self.elects() {
             true => format!(
-                "As a last resort, elect the best logs of {total} at once: {names}. Messages that \
-                 these logs lack are lost."
+                "As a last resort, elect the most complete replicas of {total} at once: {names}. \
+                 Messages that these replicas lack are lost."
             ),
             false => format!(
-                "If none of their replicas returns, start {total} anew at once: {names}. All \
-                 their messages are lost."
+                "If none of their replicas returns, recreate {total} empty, all at once: {names}. \
+                 All their messages are lost."
             ),
         }
     }

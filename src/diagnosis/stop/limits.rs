@@ -55,6 +55,7 @@ pub(super) fn unanswered(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<i
 }
 
 pub(super) fn warning(evidence: Evidence<'_>) -> Option<String> {
-    let line = "Not checked: the links between voters. This answer has only what the brokers tell.";
+    let line =
+        "Not checked: the connections between voters. This answer is based on broker access only.";
     evidence.facts.source.broker_view().map(|_| line.to_owned())
 }

@@ -274,7 +274,8 @@ impl Answer {
     /// No answer stands on a state that may be outdated.
     fn add_doubt(&mut self, evidence: Evidence<'_>) {
         let is_stalled = self.reply == Reply::Yes && evidence.quorum().lacks_majority();
-        let stalled = "No majority of the voters is in sync, so no leader could move.";
+        let stalled =
+            "No majority of the voters is in sync, so no partition could get a new leader.";
         if let Some(doubt) = evidence.doubt.or_else(|| is_stalled.then_some(stalled)) {
             self.lines[0].insert_str(0, "In the last known state: ");
             self.lines.insert(0, doubt.to_owned());

@@ -106,18 +106,22 @@ fn wait_for(evidence: Evidence<'_>, id: i32) -> String {
         diagnoses.find(|it| it.illness == Illness::Unreachable && it.peers.contains(&NodeId(id)));
     let cause = leader.map_or(id, |it| it.broker.0);
     if evidence.quorum().sick(evidence.image).contains(&cause) {
-        return format!("Repair broker {cause}, which counts as sick; see `kraftd status`.");
+        return format!("Repair broker {cause}, which is considered sick; see `kraftd status`.");
     }
     match BrokerPhase::of(evidence.image.broker(NodeId(id))) {
         BrokerPhase::Unregistered => {
-            return format!("Start broker {id}, which is not registered, or move its replicas.");
+            return format!(
+                "Start broker {id}, which is not registered, or reassign its replicas."
+            );
         }
         BrokerPhase::Active if evidence.quorum().has_note(NodeId(id), NoteKind::Delayed) => {
             return format!("Wait until broker {id}, whose shutdown is held back, has restarted.");
         }
         BrokerPhase::Active => {}
         _ if evidence.facts.cut_off(evidence.image, id).is_some() => {
-            return format!("Check broker {id}, which runs, but is fenced; see `kraftd status`.");
+            return format!(
+                "Check broker {id}, which is running, but fenced; see `kraftd status`."
+            );
         }
         _ => return format!("Wait for broker {id}, which is stopped or still starting."),
     }
@@ -143,7 +147,7 @@ fn wait_for(evidence: Evidence<'_>, id: i32) -> String {
         .find_map(|is_move| evidence.facts.progress(evidence.image, id, is_move))
     {
         _ if in_sync == all => {
-            format!("Check broker {id}: it has stopped fetching metadata, and counts as gone.")
+            format!("Check broker {id}: it has stopped fetching metadata, and is treated as down.")
         }
         Some(known) if known.is_stuck => format!(
             "Check {state} {} See `kraftd status`.",
@@ -235,7 +239,8 @@ pub(super) fn assumed_min_isr(forecast: &Forecast) -> Option<Objection> {
         is_final: true,
         lines: vec![
             format!(
-                "For {}, min.insync.replicas is only in the brokers' files.",
+                "For {}, min.insync.replicas is unknown: it is set only in the brokers' static \
+                 config.",
                 count(forecast.assumed, "partition")
             ),
             STATE_MIN_ISR.to_owned(),
@@ -245,12 +250,12 @@ pub(super) fn assumed_min_isr(forecast: &Forecast) -> Option<Objection> {
 
 /// What a doubted broker has done, and what to do.
 pub(super) const UNSEEN: [&str; 2] = [
-    "given no sign of life since the question",
-    "Try again in some seconds: a broker that has died is fenced then.",
+    "not been seen fetching metadata since this check began",
+    "Try again in a few seconds: a broker that has died will be fenced by then.",
 ];
 pub(super) const STALLED: [&str; 2] = [
-    "stopped copying while in sync",
-    "Try again in some seconds, and see `kraftd status`.",
+    "stopped replicating while still in the ISR",
+    "Try again in a few seconds, and see `kraftd status`.",
 ];
 
 /// `worst` is the forecast if the brokers `ids` have died.
@@ -284,7 +289,9 @@ pub(super) fn yes(
     let own = voters_among(quorum, nodes).len();
     let loses_quorum = own > 0 && 2 * own >= quorum.voters.len();
     if loses_quorum {
-        first = format!("The quorum would have no leader meanwhile, as you accept. {first}");
+        first = format!(
+            "The quorum would have no leader meanwhile, which --allow-unavoidable accepts. {first}"
+        );
     }
     let mut lines = vec![first + "."];
     let sick = quorum.diagnoses().into_values();
@@ -298,7 +305,7 @@ pub(super) fn yes(
         let why = if it.peers.is_empty() {
             ""
         } else {
-            ", so its stop is the cure"
+            ", so stopping it is the fix"
         };
         lines.push(format!("Broker {id} is {illness}{why}.{how}"));
     }
@@ -306,7 +313,7 @@ pub(super) fn yes(
     lines.extend(election(forecast));
     if let Some(id) = (quorum.leader).filter(|it| nodes.contains(&it.0) && !loses_quorum) {
         lines.push(format!(
-            "Controller {id} leads the quorum: in a roll, stop it last."
+            "Controller {id} leads the quorum: in a rolling restart, stop it last."
         ));
     }
     lines
@@ -316,7 +323,7 @@ pub(super) fn election(forecast: &Forecast) -> Option<String> {
     (forecast.stranded > 0).then(|| {
         format!(
             "After the stop, run `kraftd elect` with --execute for {} without another eligible \
-         replica; messages that the best one lacks are lost.",
+         replica; messages that the elected replica lacks are lost.",
             count(forecast.stranded, "partition")
         )
     })
@@ -357,7 +364,9 @@ pub(super) fn warnings(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<Str
 /// For brokers that are fenced, but fetch.
 pub(super) fn starting(ids: &BTreeSet<i32>) -> Option<String> {
     let who = brokers_have(&Vec::from_iter(ids.iter().copied()));
-    (!ids.is_empty()).then(|| format!("{who} not finished starting: a stop can repeat a recovery."))
+    (!ids.is_empty()).then(|| {
+        format!("{who} not finished starting: after a stop now, log recovery may start over.")
+    })
 }
 
 /// For a cluster without a problem: whether it survives the failure of a broker or rack.

@@ -155,7 +155,7 @@ fn no_advice_gives_a_right_to_clients_without_a_login() {
             .notes
             .push(BrokerNote::plain(broker, kind, sentence));
         let advice = format!("{:?}", cluster.finding("comparison-blind"));
-        assert!(advice.contains("a login of their own") && advice.contains("kraftd protections"));
+        assert!(advice.contains("their own credentials") && advice.contains("kraftd protections"));
         assert!(!advice.contains("ANONYMOUS"), "{advice}");
     }
 }
@@ -168,7 +168,7 @@ fn cordon_migration_and_unclean_election_are_named() {
     }
     cluster.change("t", |it| (it.leader, it.leader_recovery_state) = (1, 1));
     let text = cluster.finding("recent-unclean-election").text;
-    assert!(text.ends_with("that of t-0 at 00:00:01 UTC."), "{text}");
+    assert!(text.ends_with("was for t-0 at 00:00:01 UTC."), "{text}");
     assert!(cluster.verdict(Scope::Topic("other")).findings.is_empty());
     cluster.wait(24 * 3_600);
     assert_eq!(cluster.checks(), NOTHING);
@@ -371,7 +371,7 @@ fn accepted_topics_leave_the_finding_of_the_others() {
     );
     for (rules, accepted, why) in [
         ("single-replica:topic=scratch-*,single-replica", 1, None),
-        ("single-replica:until=1970-01-01", 0, Some("has ended")),
+        ("single-replica:until=1970-01-01", 0, Some("has expired")),
         (
             "single-replica:topic=scratch-.*",
             0,

@@ -29,7 +29,7 @@ fn failed_addresses_are_a_problem_unless_all_fail_as_behind_a_tunnel() {
     for (step, failing, severity, words) in [
         (CallStep::Connect, 1, Severity::Critical, "port mappings"),
         (CallStep::Name, 3, Severity::Unknown, "tunnel"),
-        (CallStep::Tls, 3, Severity::Critical, "key store"),
+        (CallStep::Tls, 3, Severity::Critical, "keystore"),
     ] {
         let mut cluster = three_brokers();
         for id in 1..=3 {
@@ -77,7 +77,7 @@ fn brokers_that_fail_alike_point_to_what_they_share() {
         cluster
             .finding("followers-lagging")
             .advice
-            .starts_with("Mend the cause")
+            .starts_with("Fix the cause")
     );
 }
 

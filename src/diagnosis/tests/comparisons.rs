@@ -36,9 +36,9 @@ impl Cluster {
 #[test]
 fn each_ending_has_its_own_words() {
     for (third, check, words) in [
-        (Answered, "recent-comparison", "none had more: t-0."),
-        (Unproven, "possible-loss", "but had no proof: t-0."),
-        (Silent, "possible-loss", "did not answer: t-0."),
+        (Answered, "recent-comparison", "none had more data: t-0."),
+        (Unproven, "possible-loss", "proven more complete: t-0."),
+        (Silent, "possible-loss", "did not respond: t-0."),
         (Down, "possible-loss", "still starting: t-0."),
     ] {
         let mut cluster = cluster();
@@ -101,6 +101,6 @@ fn wait_names_its_brokers_and_its_end() {
         note,
     });
     let advice = cluster.verdict(Scope::Cluster).findings.remove(0).advice;
-    let words = "for the answer of broker 2, and for the start of broker 3. kraftd.election";
+    let words = "for a response from broker 2, and for the start of broker 3. kraftd.election";
     assert!(advice.contains(words), "{advice}");
 }

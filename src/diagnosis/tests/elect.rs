@@ -236,7 +236,7 @@ fn best_log_leads_and_the_report_names_the_cost() {
         [
             "1 of 1 offline partition has a leader now.",
             "t-0: broker 3 leads.",
-            "  Broker 1 is fenced. It was in sync to the end.",
+            "  Broker 1 is fenced. It was in sync until the partition went offline.",
             "  Broker 2 has a log that ends at offset 100 in epoch 0.",
             "  Broker 3 has a log that ends at offset 1000 in epoch 0.",
             "The old logs of broker 1 are unknown for 1 partition. After the election, messages \
@@ -562,7 +562,7 @@ fn missing_access_is_advice_where_a_partition_has_several_replicas() {
         (
             NoteKind::NoListener,
             "INNER",
-            "in kraftd.broker.client.listener",
+            "kraftd.broker.client.listener to a listener",
         ),
         (
             NoteKind::QueryRejected,

@@ -86,7 +86,9 @@ impl Cluster {
     }
 
     fn offers_abandonment(&self) -> bool {
-        self.explained("t").concat().contains("start it anew")
+        self.explained("t")
+            .concat()
+            .contains("recreate the partition empty")
     }
 }
 

@@ -188,10 +188,10 @@ fn each_obstacle_has_its_sentence() {
     assert_eq!(
         [drain.failures, drain.warnings].concat(),
         [
-            "1 partition (offline-0) cannot move without a leader.",
-            "1 partition (moving-0) cannot move during a reassignment.",
-            "1 partition (beside-0) cannot move while another of the brokers is down or \
-             cordoned; start or uncordon that one, or drain it too.",
+            "1 partition (offline-0) cannot be reassigned without a leader.",
+            "1 partition (moving-0) cannot be changed until the current reassignment ends.",
+            "1 partition (beside-0) cannot be reassigned while another broker with a replica is \
+             down or cordoned; start or uncordon that one, or drain it too.",
             "1 partition (full-0) cannot move all replicas: too few other brokers are usable.",
             "1 partition (spread-0) cannot move all replicas without using fewer racks; \
              --disable-rack-aware allows that.",
@@ -236,8 +236,8 @@ fn plan_counts_running_moves_as_done_and_names_no_fenced_broker() {
     cluster.change_broker(2, 1, 0);
     let drain = plan(&cluster.image, Goal::Drain(&[1, 2]));
     assert!(drain.moves.is_empty() && drain.failures[0].contains("too few"));
-    assert!(drain.warnings[0].starts_with("Execute it without --throttle"));
-    assert!(drain.warnings[1].ends_with("before a rollback."));
+    assert!(drain.warnings[0].starts_with("Execute the plan without --throttle"));
+    assert!(drain.warnings[1].ends_with("before you can roll the plan back."));
 }
 
 #[test]
@@ -446,7 +446,7 @@ fn plan_warns_of_racks_demotions_and_the_limit() {
         warnings(4)
     );
     assert!(
-        warnings(4).contains("Brokers 3, 4 have too little space"),
+        warnings(4).contains("Brokers 3, 4 have too many replicas"),
         "{}",
         warnings(4)
     );

@@ -254,7 +254,7 @@ fn mode_line_names_the_keys_that_override_the_mode() {
     assert_eq!(line(older_leader), None);
     assert_eq!(
         line(opted_out(&[(CRASH_DETECTION, "true"), (COMPARE_MS, "0")])).unwrap(),
-        "Mode: Java's partition elections (kraftd.protections.enable=false), except for \
+        "Mode: protections off (kraftd.protections.enable=false), except for \
          kraftd.broker.crash.detection=true."
     );
 }

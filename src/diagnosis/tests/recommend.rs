@@ -100,7 +100,7 @@ fn in_flight() -> [LogEnd; 2] {
 fn message_in_flight_does_not_outweigh_later_writes() {
     let cluster = outage(&[[2, 3]], 3);
     for words in [
-        "t-0: no election; broker 2 is recommended, without a proof.",
+        "t-0: no election; broker 2 is recommended, but not provably the best.",
         "Electing broker 1 erases the newest messages that broker 2 has, at offsets 2 to 3.\n",
         "Electing broker 2 erases the newest messages that broker 1 has, at offset 2.\n",
         "broker 2 stayed in sync longest.\n",
@@ -153,7 +153,12 @@ fn tail_that_may_be_committed_prevents_a_recommendation() {
         (change.leader, change.isr, change.leader_recovery_state) = (2, Some(vec![2]), 1);
     });
     cluster.take_offline("t", &[3], 3);
-    expect(&cluster, &in_flight(), None, "has had a doubtful election");
+    expect(
+        &cluster,
+        &in_flight(),
+        None,
+        "has had an election that may have lost some",
+    );
 }
 
 #[test]
@@ -172,7 +177,7 @@ fn longest_in_sync_is_not_recommended_after_a_loss() {
         &cluster,
         &[log(&[0, 0, 1]), log(&[0])],
         Some(1),
-        "it may have lost its tail",
+        "it may have lost the end of its log",
     );
     let mut trimmed = in_flight();
     trimmed[1].start = 1;

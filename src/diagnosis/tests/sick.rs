@@ -85,7 +85,7 @@ fn hung_broker_is_neither_awaited_nor_started() {
     cluster.set(configs::BROKER, "", SICK_ACTION, "failover");
     assert!(says(&cluster, "has not acted"));
     cluster.set(configs::BROKER, "", SICK_BROKERS, "1");
-    assert!(says(&cluster, "moves only"));
+    assert!(says(&cluster, "applies only"));
     cluster.change("a", |it| (it.leader, it.isr) = (2, Some(vec![2, 3])));
     cluster.change_broker(1, 1, 0);
     assert_eq!(cluster.cure(), "inspect-broker");

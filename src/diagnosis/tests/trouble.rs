@@ -57,7 +57,7 @@ fn broker_is_described_by_its_last_event() {
     cluster.change_broker(2, -1, 0);
     starts(
         &cluster,
-        "Broker 2 runs, but has replicas that are not in sync",
+        "Broker 2 is running, but has replicas that are not in sync",
     );
     // It leads nothing, so the records do not show why.
     cluster.change_broker(2, 1, 0);
@@ -89,20 +89,20 @@ fn offline_partition_lists_the_safest_remedy_first() {
         cluster.explained("t"),
         [
             "t-0 is offline since 00:00:10 UTC, after broker 3 stopped responding.",
-            "Broker 1 runs. It may lack messages, so only an unclean election selects it.",
-            "Broker 2 is fenced. It may lack messages, so only an unclean election selects it.",
-            "Broker 3 is fenced. It was in sync to the end, so it can lead; a crash may have cost \
-             its last messages.",
+            "Broker 1 is running. It may lack messages, so only an unclean election can choose it.",
+            "Broker 2 is fenced. It may lack messages, so only an unclean election can choose it.",
+            "Broker 3 is fenced. It was in sync until the partition went offline, so it can lead; \
+             a crash may have lost its last messages.",
             "Start broker 3 with its data; its last messages may be lost.",
             "Start broker 2 with its data for an unclean election, which can lose messages.",
-            "As a last resort, let `kraftd elect` find and elect the best log; a guess from the \
-             metadata is broker 1. Messages that it lacks are lost.",
+            "As a last resort, let `kraftd elect` find and elect the most complete replica; the \
+             metadata suggests broker 1. Messages that it lacks are lost.",
             "kraftd elect --bootstrap-server b1:9092 --topic t --partition 0 --execute",
         ]
     );
     assert_eq!(cluster.verdict(Scope::Cluster).findings[0].brokers, [3]);
     cluster.take_offline("t", &[], 3);
-    assert!(cluster.explained("t")[3].contains("It led last"));
+    assert!(cluster.explained("t")[3].contains("It was the last leader"));
     cluster.change_broker(2, -1, 0);
     cluster.change_broker(3, -1, 0);
     assert_eq!(cluster.checks()[0], "no-candidate");
@@ -165,7 +165,7 @@ fn last_replica_in_sync_must_not_return_on_an_empty_disk() {
     cluster.take_offline("t", &[1], 1);
     cluster.change_broker(1, 1, 0);
     let advice = |cluster: &Cluster| cluster.finding("broker-down").advice;
-    assert!(advice(&cluster).contains("on a new disk, it can lead and erase"));
+    assert!(advice(&cluster).contains("on a new disk, it can be elected and erase"));
     cluster.register(1, '-', 29);
     assert!(cluster.explained("t")[3].starts_with("Wait until broker 1"));
     cluster.add(RegisterBrokerRecord {
@@ -175,8 +175,8 @@ fn last_replica_in_sync_must_not_return_on_an_empty_disk() {
     });
     assert!(advice(&cluster).starts_with("Stop broker 1 now"));
     let lines = cluster.explained("t");
-    assert_eq!(lines[3], "Stop broker 1 now, before it leads.");
-    assert!(lines[4].contains("a guess from the metadata is broker 2."));
+    assert_eq!(lines[3], "Stop broker 1 now, before it becomes leader.");
+    assert!(lines[4].contains("the metadata suggests broker 2."));
     cluster.set(configs::TOPIC, "t", UNCLEAN, "true");
     assert!(cluster.explained("t")[0].contains("will elect broker 2 by itself"));
 }
@@ -347,7 +347,12 @@ fn partition_starts_anew_only_after_its_broker_is_unregistered() {
     let mut cluster = Cluster::new("--");
     cluster.topic("t", &[&[2]]);
     cluster.take_offline("t", &[2], 2);
-    let is_offered = |cluster: &Cluster| cluster.explained("t").concat().contains("start it anew");
+    let is_offered = |cluster: &Cluster| {
+        cluster
+            .explained("t")
+            .concat()
+            .contains("recreate the partition empty")
+    };
     let broker_epoch = cluster.image.broker(NodeId(2)).unwrap().epoch.0;
     cluster.add(BrokerRegistrationChangeRecord {
         broker_id: 2,
@@ -377,13 +382,23 @@ fn full_disk_is_no_lost_replica() {
         ..Default::default()
     });
     cluster.wait(300);
-    assert!(cluster.explained("t").concat().contains("start it anew"));
+    assert!(
+        cluster
+            .explained("t")
+            .concat()
+            .contains("recreate the partition empty")
+    );
     let full = readings::Disk {
         broker: 2,
         ..Default::default()
     };
     cluster.facts.brokers.entry(2).or_default().filled = vec![full];
-    assert!(!cluster.explained("t").concat().contains("start it anew"));
+    assert!(
+        !cluster
+            .explained("t")
+            .concat()
+            .contains("recreate the partition empty")
+    );
 }
 
 #[test]

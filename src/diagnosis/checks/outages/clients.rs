@@ -37,7 +37,7 @@ pub(super) fn certificates(subject: &Subject<'_>) -> Vec<Finding> {
             Validity::Ends { at } => (
                 Severity::Degraded,
                 format!(
-                    "ends at {}, so new connections will fail",
+                    "expires at {}, and new connections will then fail",
                     clock(at, subject.now)
                 ),
             ),
@@ -51,10 +51,10 @@ pub(super) fn certificates(subject: &Subject<'_>) -> Vec<Finding> {
             examples(&brokers, brokers.len()),
         );
         let text = format!("The certificate of {noun} {names} {state}.");
-        let advice = "Renew the keystore of each listener; kraftd has tried only one. Open \
-                      connections keep working, so restart no client. If the inter-broker listener \
-                      has an expired certificate, update its keystore as a dynamic config: a \
-                      restarted broker could not replicate.";
+        let advice = "Renew the keystore of each listener; kraftd has checked only one. Open \
+                      connections keep working, so do not restart clients. If the inter-broker \
+                      listener has an expired certificate, update its keystore as a dynamic \
+                      config: a restarted broker could not replicate.";
         Some(Finding {
             brokers,
             ..Finding::new(Check::BrokerCertificate, severity, text, advice)
@@ -108,10 +108,11 @@ fn grown_topic(subject: &Subject<'_>, id: i32, first: &Stall, names: &str) -> Op
          serves no group in {names}.",
         first.topic
     );
-    let advice = "If the partitions were added while the brokers ran, groups work until a restart. \
-                  A restarted broker looks for each group in another partition, so the groups \
-                  lose their offsets: save those with kafka-consumer-groups.sh first. If all \
-                  brokers have restarted since, search this broker's log for \"Failed to load\".";
+    let advice = "If the partitions were added while the brokers were running, groups work until a \
+                  restart. A restarted broker looks for each group in another partition, so the \
+                  groups lose their offsets: save the offsets with kafka-consumer-groups.sh first. \
+                  If all brokers have restarted since, search this broker's log for \"Failed to \
+                  load\".";
     (first.index >= configured).then(|| Finding::of(Check::SettingConflict, text, advice))
 }
 
@@ -126,9 +127,9 @@ pub(super) fn coordinators(subject: &Subject<'_>) -> Vec<Finding> {
             }
             let text = format!("The group coordinator of broker {id} has not loaded {names}.");
             let advice = "The consumer groups of those partitions cannot join or commit. The \
-                          broker's log says why: search for \"Failed to load\". Without such a \
-                          line, compare offsets.topic.num.partitions on all brokers with the \
-                          partitions of that topic.";
+                          broker's log says why: search for \"Failed to load\". If there is no \
+                          such line, compare offsets.topic.num.partitions on all brokers with the \
+                          partition count of that topic.";
             Finding {
                 remedies: vec![Action::Inspect(id).into()],
                 ..Finding::new(Check::CoordinatorFailed, Severity::Critical, text, advice)
@@ -146,8 +147,8 @@ pub(super) fn transactions(subject: &Subject<'_>) -> Vec<Finding> {
         "Do not abort it yet: its coordinator may be waiting for a partition of \
          __transaction_state that rejects writes. Repair that topic first."
     } else {
-        "Abort it only after a user who sees all transactions has confirmed that it hangs: see \
-         docs/guide/power-cut.md."
+        "Abort it only after a principal that can describe all transactions has confirmed that it \
+         hangs: see docs/guide/power-cut.md."
     };
 
     let mut found = of_stalls(
@@ -157,8 +158,8 @@ pub(super) fn transactions(subject: &Subject<'_>) -> Vec<Finding> {
             let text =
                 format!("An open transaction blocks consumers with read_committed in {names}.");
             let advice = format!(
-                "In {}-{}, it has stood at offset {} for at least {}, longer than \
-                 transaction.max.timeout.ms, and hides up to {}. {next_step}",
+                "In {}-{}, the transaction has been stuck at offset {} for at least {}, longer \
+                 than transaction.max.timeout.ms, and holds back up to {}. {next_step}",
                 first.topic,
                 first.index,
                 number(first.offset),

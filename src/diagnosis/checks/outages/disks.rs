@@ -23,9 +23,10 @@ const FREE_MIN: i64 = 10 << 30;
 /// A controller needs space only for the next segment and the next snapshot.
 const CONTROLLER_FREE_MIN: i64 = 2 << 30;
 
-const CONSEQUENCE: &str = "A full disk goes offline, and a broker without another one stops.";
-const FIND_FILES: &str = "Look for the other files, but delete none that Kafka has written: the \
-    broker itself frees deleted and moved replicas, by default after a minute.";
+const CONSEQUENCE: &str = "When a disk is full, its log directory goes offline, and a broker with \
+    no other one shuts down.";
+const FIND_FILES: &str = "Look for the other files, but do not delete any that Kafka has written: \
+    the broker itself removes deleted and reassigned replicas, by default after a minute.";
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let level = subject.policy().disk_warn_percent();
@@ -61,7 +62,7 @@ fn finding(subject: &Subject<'_>, disk: &Disk, level: i64) -> Finding {
     } else {
         "At the present rate"
     };
-    let forecast = full_ms.map(|ms| format!(" {condition}, it is full in {}.", span(ms)));
+    let forecast = full_ms.map(|ms| format!(" {condition}, it will be full in {}.", span(ms)));
     let text = format!(
         "The disk of broker {} with {} is {} % full: {} of {} are free.{}",
         disk.broker,
@@ -77,7 +78,7 @@ fn finding(subject: &Subject<'_>, disk: &Disk, level: i64) -> Finding {
         advice.extend(facts(disk, &topics));
     } else {
         advice.push(
-            "The growth is not confirmed: it may end, or retention may delete it.".to_owned(),
+            "The growth is not confirmed: it may stop, or retention may free the space.".to_owned(),
         );
     }
     advice.extend(remedies(subject.image(), disk, &topics));
@@ -142,17 +143,17 @@ fn facts(disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
     }
     if !topics.is_empty() {
         facts.push(format!(
-            "Among the topics, the space goes to {}.",
+            "The topics that use the space are {}.",
             sizes(topics.iter().copied())
         ));
     } else if !disk.topics.is_empty() {
         facts.push("No single topic fills the volume.".to_owned());
     } else if disk.other_bytes == 0 {
-        facts.push("The sizes of its topics are unknown: look again in a minute.".to_owned());
+        facts.push("The sizes of its topics are unknown: check again in a minute.".to_owned());
     }
     if !disk.copies.is_empty() {
         facts.push(format!(
-            "A move between the broker's log directories still copies {} to this disk.",
+            "A move between the broker's log directories is still copying {} to this disk.",
             sizes(&disk.copies)
         ));
     }
@@ -163,7 +164,7 @@ fn facts(disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
 fn remedies(image: &Image, disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
     let (broker, mut remedies) = (disk.broker, Vec::new());
     if !disk.copies.is_empty() {
-        remedies.push("Cancel that move, unless the rest fits.".to_owned());
+        remedies.push("Cancel that move, unless the remaining data fits.".to_owned());
     }
     if is_foreign(disk) || disk.other_bytes > disk.used() / 5 {
         remedies.push(FIND_FILES.to_owned());
@@ -181,7 +182,8 @@ fn remedies(image: &Image, disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
         let own = Vec::from_iter(states.filter(stays));
         if own.is_empty() {
             remedies.push(format!(
-                "Topic {name} moves away, and frees its space a minute afterwards."
+                "Topic {name} is being reassigned to other brokers; its space is freed a minute \
+                 after that ends."
             ));
         } else if own.iter().any(|state| !state.isr().contains(&broker)) {
             remedies.push(format!("The broker has not copied all of {name} yet."));
@@ -197,7 +199,7 @@ fn remedies(image: &Image, disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
     }
     remedies.push(match can_move {
         true => format!(
-            "Enlarge the volume, or move a topic to other brokers with `kraftd plan --drain \
+            "Enlarge the volume, or reassign a topic to other brokers with `kraftd plan --drain \
              {broker} --topic NAME`."
         ),
         false => "Enlarge the volume.".to_owned(),

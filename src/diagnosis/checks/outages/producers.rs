@@ -19,7 +19,7 @@ pub(crate) fn flood(subject: &Subject<'_>) -> Option<Finding> {
     );
     let advice = "Brokers keep the state of each producer for a day, which can fill their heaps. \
                   Find the application that creates a producer for each message, and stop it or \
-                  let it reuse one producer.";
+                  make it reuse one producer.";
     Some(Finding {
         brokers: rate.brokers,
         ..Finding::new(Check::ProducerFlood, Severity::Degraded, text, advice)

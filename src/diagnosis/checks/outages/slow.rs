@@ -31,8 +31,8 @@ fn finding(subject: &Subject<'_>, slow: &Slowness) -> Option<Finding> {
         return None;
     }
     let evidence = format!(
-        "It was over {LATE_MS} ms behind the leaders {} in {} % of the samples, and their other \
-         followers in {} %.",
+        "The broker was over {LATE_MS} ms behind the leaders ({}) in {} % of the samples; their \
+         other followers were that late in {} %.",
         list(&slow.leaders),
         slow.late_percent,
         slow.others_percent
@@ -81,10 +81,10 @@ fn cure(subject: &Subject<'_>, id: i32) -> (String, Action) {
     });
     let check = format!("`kraftd can-stop --node {id}`");
     if is_copying {
-        let text = "The broker also copies other replicas, which can cause the delay.";
+        let text = "The broker is also catching up on other replicas, which can cause the delay.";
         (text.to_owned(), Action::Inspect(id))
     } else if Cost::of(subject, id).harms_others {
-        let text = format!("A stop would harm partitions, which {check} lists.");
+        let text = format!("Stopping it would affect the partitions that {check} lists.");
         (text, Action::Inspect(id))
     } else {
         let text = format!("If the delay hurts, stop broker {id} once {check} allows it.");

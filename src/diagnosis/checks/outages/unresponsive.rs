@@ -34,8 +34,8 @@ fn is_explained(subject: &Subject<'_>, id: i32) -> bool {
 
 fn finding(id: i32, slow: SlowResponse) -> Finding {
     let text = format!(
-        "Broker {id} is slow to respond, so its clients wait: a request took {} or more, and {} at \
-         the other brokers.",
+        "Broker {id} is slow to respond, so its clients wait: a request took {} or more, compared \
+         with {} at the other brokers.",
         span(slow.response_ms),
         span(slow.peers_ms)
     );

@@ -22,7 +22,9 @@ pub(super) fn two_histories(quorum: &Quorum<'_>) -> Option<Finding> {
     let split = views().filter_map(|it| it.conflict).max()?;
     let epoch = quorum.leader().and_then(VoterFacts::epoch);
     let found = if epoch >= Some(split.epoch.least_jump().0) {
-        let what = format!("Node {frozen} still waits for the choice of a history.");
+        let what = format!(
+            "Node {frozen} is still waiting for a choice between conflicting metadata logs."
+        );
         let advice = "The quorum has continued without it. Restart it with the --keep-history of \
                       the other voters, or stop it and move its __cluster_metadata-0 away.";
         finding(Check::TwoHistories, what, advice)
@@ -46,7 +48,7 @@ pub(super) fn missing_leader(quorum: &Quorum<'_>) -> Option<Finding> {
     let newest = quorum.newest().filter(|it| it.replication.is_none())?;
     if newest.denied.contains(&"DESCRIBE") {
         let what = "The controllers deny DescribeQuorum.".to_owned();
-        let advice = "Use --command-config with a user that has DESCRIBE on the cluster.";
+        let advice = "Use --command-config with a principal that has DESCRIBE on the cluster.";
         return Some(finding(Check::Denied, what, advice));
     }
     if quorum.is_outside {
@@ -89,21 +91,22 @@ pub(super) fn no_leader(quorum: &Quorum<'_>) -> Finding {
 
     let lacks_majority = responding < needed;
     let advice = if lacks_majority && wrong > 0 && responding + wrong >= needed {
-        "Enough processes run, but not as voters of this cluster: see the other findings."
+        "Enough processes are running, but not as voters of this cluster: see the other findings."
     } else if lacks_majority && responding + closed == voters {
-        "Start the missing voters on their own directories; do not format them. If the disks of a \
-         majority are lost, see `kraftd help recover`."
+        "Start the missing voters with their original metadata directories; do not format them. If \
+         the disks of a majority are lost, see `kraftd help recover`."
     } else if lacks_majority {
-        "Bring the missing voters back on their own directories; do not format them. If the disks \
-         of a majority are lost, see `kraftd help recover`."
+        "Bring the missing voters back with their original metadata directories; do not format \
+         them. If the disks of a majority are lost, see `kraftd help recover`."
     } else if responding - replaced < needed {
-        "Too few voters have their own directories. Start them on these, or use `kraftd recover` \
-         with the directory of an intact voter."
+        "Too few voters are running with their original metadata directories. Restart them with \
+         those, or use `kraftd recover` with the directory of an intact voter."
     } else if responding - stopped < needed {
-        "A voter with another history does not vote. Start any missing voter, and keep all logs."
+        "A voter with a conflicting metadata log does not vote. Start any missing voter, and keep \
+         all logs."
     } else if responding - recovering < needed {
-        "Too few voters are intact to elect a leader alone. Start any missing voter, or follow the \
-         advice in the log of a recovering voter."
+        "Too few voters have an intact log to elect a leader by themselves. Start any missing \
+         voter, or follow the advice in the log of a recovering voter."
     } else {
         "An election may be under way. If this lasts, the logs of the voters say why."
     };
@@ -123,11 +126,12 @@ fn cut_off(quorum: &Quorum<'_>, newest: &VoterFacts) -> Option<Finding> {
         return None;
     }
     let what = format!(
-        "The controllers that respond have no leader, and do not reach {}.",
+        "The controllers that respond have no leader, and cannot reach {}.",
         list(places)
     );
-    let advice = "Start any missing voter on its own directory. If a voter runs, check that it \
-                  listens at that address, and then the network and the login.";
+    let advice = "Start any missing voter with its original metadata directory. If the voter is \
+                  running, check that it listens at that address, then check the network and the \
+                  credentials.";
     Some(finding(Check::NoLeader, what, advice))
 }
 
@@ -143,7 +147,7 @@ fn leader_from_outside(quorum: &Quorum<'_>, newest: &VoterFacts) -> Finding {
     let (check, what) = match (newest.leader(), failure) {
         (Some(id), Some((at, error))) => (
             Check::OutOfReach,
-            format!("Node {id} is named as the leader, but cannot be reached at {at}: {error}."),
+            format!("Node {id} is reported as the leader, but cannot be reached at {at}: {error}."),
         ),
         (None, _) if newest.hint.is_some() => (
             Check::NoLeader,

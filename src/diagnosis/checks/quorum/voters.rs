@@ -24,8 +24,8 @@ const UNREGISTER_SINCE: i16 = 33;
 /// The quorum has no voter to spare while one lags.
 const KEEP_OTHER_VOTERS: &str = "Stop no other voter now.";
 
-const AFTER_FATAL_FAULT: &str = "If its log ends with Java's \"fatal fault\", a start can drop \
-    committed metadata: first read docs/recovery.md#java-voters.";
+const AFTER_FATAL_FAULT: &str = "If its log ends with the Java controller's \"fatal fault\", \
+    starting it can drop committed metadata: first read docs/recovery.md#java-voters.";
 
 pub(super) fn finding(check: Check, text: String, advice: &str) -> Finding {
     let severity = match check.is_advice() {
@@ -106,7 +106,7 @@ fn wrong_address(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding
     let (recorded, error) = (member.address.as_ref()?, member.error.as_ref()?);
     let what = format!(
         "Voter {id} responds at {given}, but not at its recorded address {recorded}: {error}. The \
-         other controllers do not reach it either."
+         other controllers cannot reach it either."
     );
     let correction = match (voter.key.directory.is_nil(), quorum.leader()) {
         (true, _) => "correct controller.quorum.voters on all nodes",
@@ -114,8 +114,8 @@ fn wrong_address(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding
         (false, None) => "see docs/guide/emergencies.md#all-addresses-changed",
     };
     let advice = format!(
-        "Make it listen at the recorded address, or repair the network, its host name or the \
-         login. If that address is wrong, {correction}."
+        "Make it listen at the recorded address, or fix the network, its host name or the \
+         credentials. If that address is wrong, {correction}."
     );
     Some(finding(Check::UnreachableEndpoint, what, &advice))
 }
@@ -128,7 +128,7 @@ fn reported_silent(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Findi
     }
     let id = member.id;
     if member.voter.is_none() {
-        let what = format!("Controller {id} is registered, but is no voter and does not fetch.");
+        let what = format!("Controller {id} is registered, but is not a voter and does not fetch.");
         return Some(ghost(quorum, id, what));
     }
     let what = match member.silent_ms.map(span) {
@@ -152,10 +152,10 @@ const fn next_step(symptom: Option<PortSymptom>) -> &'static str {
              connections for a process that is gone."
         }
         Some(PortSymptom::Unreachable) => {
-            "Check that its machine runs, and its host name, the network and firewalls."
+            "Check that its host is up, then DNS, the network and firewalls."
         }
         None => {
-            "Check whether it runs. If it does, read its log, and check its disk and its \
+            "Check whether it is running. If so, read its log, and check its disk and its \
              connection to the other voters."
         }
     }
@@ -173,9 +173,9 @@ pub(super) fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Optio
     let failure = format!("does not respond{}: {error}", at.unwrap_or_default());
     let fetch_ms = member.progress.and_then(|it| it.fetch_age_ms);
     if member.view.is_some() || fetch_ms.is_some_and(|ms| ms <= FETCH_MS_MAX) {
-        let what = format!("Node {id} ran a moment ago, but {failure}.");
-        let advice = "If it has stopped, start it. If it runs and the other controllers cannot \
-                      connect either, correct its advertised.listeners (or \
+        let what = format!("Node {id} was running a moment ago, but {failure}.");
+        let advice = "If it has stopped, start it. If it is running and the other controllers \
+                      cannot connect either, correct its advertised.listeners (or \
                       controller.quorum.voters) and restart it.";
         // Its fetches can be those of a broker.
         let former = match member.voter.is_none() && member.view.is_none() {
@@ -189,7 +189,7 @@ pub(super) fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Optio
         return Some(finding(Check::UnreachableEndpoint, what, &advice));
     }
     if member.voter.is_none() && !quorum.voters.is_empty() {
-        let what = format!("Controller {id} is registered, but is no voter and {failure}.");
+        let what = format!("Controller {id} is registered, but is not a voter and {failure}.");
         return Some(ghost(quorum, id, what));
     }
     let noun = member.voter.map_or("Controller", |_| "Voter");
@@ -221,8 +221,13 @@ pub(super) fn wrong_process(quorum: &Quorum<'_>, member: &Controller<'_>) -> Opt
         }
         Ok(_) => "Correct the address, or the node.id of the process there.",
         Err(_) => match answer.failure()?.step {
-            CallStep::Tls => "A process listens there. Check its certificate, and that it works.",
-            CallStep::Login => "A process listens there. Check its protocol and its users.",
+            CallStep::Tls => {
+                "A process listens there. Check its certificate, and that the process is healthy."
+            }
+            CallStep::Login => {
+                "A process listens there. Check its security protocol, and that it \
+                accepts the credentials."
+            }
             CallStep::Identity => "Correct the address, or the listeners of that node.",
             CallStep::Name | CallStep::Connect | CallStep::Request => return None,
         },
@@ -234,16 +239,17 @@ fn wrong_registration(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Fi
     let address = quorum.leader()?.registered.get(&member.id)?;
     let answer = quorum.answers.iter().find(|it| it.address == *address)?;
     let (id, error) = (member.id, &answer.failure()?.error);
-    let what = format!("Node {id} runs, but not at its advertised address {address}: {error}.");
-    let advice = "Others use that address when it leads. Correct its advertised.listeners and \
-                  restart it.";
+    let what =
+        format!("Node {id} is running, but not at its advertised address {address}: {error}.");
+    let advice = "Other nodes use that address when it is the active controller. Correct its \
+                  advertised.listeners and restart it.";
     Some(finding(Check::UnreachableEndpoint, what, advice))
 }
 
 fn ghost(quorum: &Quorum<'_>, id: NodeId, what: String) -> Finding {
-    let advice = "Its registration blocks upgrades to levels that it does not support, and cannot \
-                  be removed below metadata.version 4.4-IV2. Before an upgrade, start a controller \
-                  of the new release with this node.id once.";
+    let advice = "Its registration blocks upgrades to feature levels that it does not support, and \
+                  cannot be removed below metadata.version 4.4-IV2. Before an upgrade, start a \
+                  controller of the new release with this node.id once.";
     let mut found = finding(Check::GhostRegistration, what, advice);
     if quorum.newest().map(|it| it.level(METADATA_VERSION)) >= Some(UNREGISTER_SINCE) {
         found.advice = "Its registration can block upgrades. If it was retired, remove it:".into();
@@ -251,7 +257,7 @@ fn ghost(quorum: &Quorum<'_>, id: NodeId, what: String) -> Finding {
         match quorum.leader() {
             Some(_) => found.remedies.push(removal.into()),
             // The voters that a follower knows can be outdated.
-            None => found.advice = "Look again once the quorum has a leader.".into(),
+            None => found.advice = "Check again once the quorum has a leader.".into(),
         }
     }
     if quorum.is_dynamic() != Some(true) {
@@ -317,16 +323,18 @@ pub(super) fn other_directory(quorum: &Quorum<'_>, member: &Controller<'_>) -> O
         .view
         .is_some_and(|view| matches!(&view.voters[..], [only] if only.key == other))
     {
-        let advice = "Start it on the latter one. If that is lost, follow `stale-voter-set`.";
+        let advice = "Start it with the voter's original directory. If that is lost, follow the \
+            advice for `stale-voter-set`.";
         return Some(finding(Check::OtherDirectory, what, advice));
     }
     // Only a leader shows the present voters, and that the others are a majority.
     if quorum.leader().is_none() {
-        let advice = "Start it on the latter one. Only a quorum with a leader can replace a voter.";
+        let advice = "Start it with the voter's original directory. Only a quorum with a leader \
+            can replace a voter.";
         return Some(finding(Check::OtherDirectory, what, advice));
     }
-    let advice = "Start it on the latter one. If that is lost, replace the voter while the \
-                  quorum has a leader:";
+    let advice = "Start it with the voter's original directory. If that is lost, replace the voter \
+                  while the quorum has a leader:";
     Some(Finding {
         remedies: vec![Action::ReplaceVoter(tool_address(quorum), voter).into()],
         ..finding(Check::OtherDirectory, what, advice)
@@ -341,8 +349,11 @@ fn slow_disk(member: &Controller<'_>) -> Option<Finding> {
 
 pub(super) fn recovering(member: &Controller<'_>) -> Option<Finding> {
     let own = member.view?.own.as_ref()?;
-    let what = format!("Node {} recovers after a loss, restore or move.", member.id);
-    let advice = "Keep all other voters running. Its log shows what it waits for.";
+    let what = format!(
+        "Node {} is recovering after a data loss, a restore or a quorum move.",
+        member.id
+    );
+    let advice = "Keep all other voters running. Its log shows what it is waiting for.";
     own.is_recovering
         .then(|| finding(Check::Recovering, what, advice))
 }
@@ -417,21 +428,21 @@ fn stale_voters(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding>
     let advice = match own.iter().all(|it| it.key.directory.is_nil()) {
         true => {
             "Set the same controller.quorum.voters, with all voters, on all nodes. Restart the \
-             changed ones, and run this command again: a node that has led alone has another \
-             history."
+             changed ones, and run this command again: a node that has been leader on its own has \
+             a conflicting metadata log."
         }
         // A node that lags can still know the first voter as the only one.
         false if matches!(&own[..], [only] if only.key.id == id) => {
-            "It gets the voters from the leader: list the current ones in its \
+            "The node gets the voter set from the leader: list the current voters in its \
              controller.quorum.bootstrap.servers. If it was formatted as a quorum of its own, \
              compare the logs with `kraftd diff DIR DIR`. If this node has the topics of the \
-             brokers, stop the other controllers instead. Otherwise give its metadata up: move its \
+             brokers, stop the other controllers instead. Otherwise discard its metadata: move its \
              directory away, and format it with --no-initial-controllers."
         }
         false => {
-            "It gets the voters from the leader: list the current ones in its \
-             controller.quorum.bootstrap.servers. If the leader was formatted with --standalone \
-             by mistake, stop the leader instead. `kraftd diff DIR DIR` shows which log has the \
+            "The node gets the voter set from the leader: list the current voters in its \
+             controller.quorum.bootstrap.servers. If the leader was formatted with --standalone by \
+             mistake, stop the leader instead. `kraftd diff DIR DIR` shows which log has the \
              topics."
         }
     };
@@ -451,13 +462,13 @@ fn other_metadata(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Findin
     );
     let agreeing = others.filter(|(_, other)| own.sum == other.sum).count();
     let what = format!(
-        "Voter {} has other topics than node {} at the same offset.",
+        "Voter {} and node {} have different topics at the same metadata offset.",
         member.id,
         differing.first()?
     );
-    let advice = "A failover can change the topics of the cluster. Restart no broker, and wipe no \
-                  directory: the majority can be the wrong side. `kraftd diff DIR DIR` compares \
-                  the metadata of two voters, or that of a voter and a broker.";
+    let advice = "A failover can change the topics of the cluster. Do not restart any broker or \
+                  wipe any directory: the majority may have the wrong metadata. `kraftd diff DIR \
+                  DIR` compares the metadata of two voters, or that of a voter and a broker.";
     (differing.len() > agreeing).then(|| finding(Check::OtherMetadata, what, advice))
 }
 
@@ -482,13 +493,13 @@ fn broken_link(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
         other.key.id
     };
     let what = format!(
-        "Voter {} has had no response from voter {} for {}, although both run.",
+        "Voter {} has had no response from voter {} for {}, although both are running.",
         member.id,
         other.key.id,
         span(silent_ms(other)?)
     );
-    let advice = "The log of the first one has the address and the error: check names, firewalls, \
-                  certificates and logins.";
+    let advice = "The log of the first voter has the address and the error: check host names, \
+                  firewalls, certificates and credentials.";
     Some(Finding {
         controller: Some(suspect.0),
         ..finding(Check::BrokenLink, what, advice)
@@ -520,7 +531,7 @@ pub(super) fn other_addresses(quorum: &Quorum<'_>) -> Vec<Finding> {
             && !addresses.any(|it| *it == answer.address)
     });
     let mut advice = "Unless that error names the cause, check the address, and that a controller \
-                      runs there."
+                      is running there."
         .to_owned();
     if quorum.voters.is_empty() && !quorum.views.is_empty() {
         advice += &format!(" {AFTER_FATAL_FAULT}");

@@ -141,7 +141,7 @@ impl Gauge for Coordinators {
         let lasting = all.values().filter(|refusal| refusal.lasts());
         let lasting = Vec::from_iter(lasting.map(|refusal| refusal.stall.clone()));
         let gap = (lasting.len() < all.len())
-            .then(|| Reason::Other("a coordinator still loads".to_owned()));
+            .then(|| Reason::Other("a coordinator is still loading".to_owned()));
         facts.coordinators = Fact::new(lasting, gap);
     }
 

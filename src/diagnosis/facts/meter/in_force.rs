@@ -319,8 +319,10 @@ impl InForce {
                     .then_some(Reason::Denied(Right::DescribeTopicConfigs))
             })
             .or_else(|| (!at.hidden.is_empty()).then_some(Reason::Denied(Right::DescribeTopics)))
-            .or_else(|| (!self.has_swept).then(|| other("not all topics are compared yet")))
-            .or_else(|| is_open.then(|| other("a difference awaits its second reading")))
+            .or_else(|| (!self.has_swept).then(|| other("not all topics have been compared yet")))
+            .or_else(|| {
+                is_open.then(|| other("a difference is not confirmed by a second poll yet"))
+            })
     }
 }
 

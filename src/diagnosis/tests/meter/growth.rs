@@ -14,11 +14,14 @@ fn disk_that_is_full_in_minutes_is_a_problem_once_the_growth_is_confirmed() {
     assert_eq!(watch.run(25, &STEADY), NONE);
     watch.expect(
         "disk-growing",
-        "If a recent burst goes on, it is full in 3 min",
+        "If a recent burst goes on, it will be full in 3 min",
     );
 
     assert_eq!(watch.run(10, &STEADY), ["disk-filling"]);
-    watch.expect("disk-filling", "At the present rate, it is full in 3 min");
+    watch.expect(
+        "disk-filling",
+        "At the present rate, it will be full in 3 min",
+    );
     assert_eq!(
         watch.cluster.finding("disk-filling").severity,
         Severity::Critical

@@ -268,7 +268,10 @@ fn follower_gets_an_estimate_or_is_stuck() {
         watch.run(20, &Model { copied, ..CALM }),
         ["replica-lagging"]
     );
-    watch.expect("replica-lagging", "messages a second: about 80 s are left");
+    watch.expect(
+        "replica-lagging",
+        "messages a second: it needs about 80 s more",
+    );
     watch.run(15, &CALM);
     assert_eq!(watch.problems(), ["replica-stuck"]);
     let actions = watch.cluster.finding("replica-stuck").remedies;
@@ -313,7 +316,7 @@ fn filling_disk_has_its_forecast_and_explains_the_crash() {
     assert_eq!(watch.run(300, &Model { disks, ..CALM }), ["disk-filling"]);
     watch.expect(
         "disk-filling",
-        "93 % full: 6.0 GB of 100 GB are free. At the present rate, it is full in 10 min",
+        "93 % full: 6.0 GB of 100 GB are free. At the present rate, it will be full in 10 min",
     );
     watch.expect(
         "disk-filling",
@@ -338,8 +341,8 @@ fn other_files_are_the_cause_and_no_topic_is_blamed() {
     watch.run(30, &Model { disks, ..CALM });
     watch.expect(
         "disk-filling",
-        "other files or reserved space take 70.0 GB, growing by 1.0 MB/s. Among the topics, the \
-         space goes to b (21.0 GB). Look for the other files",
+        "other files or reserved space take 70.0 GB, growing by 1.0 MB/s. The topics that use the \
+         space are b (21.0 GB). Look for the other files",
     );
     let found = watch.cluster.finding("disk-filling");
     assert_eq!((found.topics, found.remedies), (vec![], vec![]));
@@ -391,7 +394,7 @@ fn only_other_volumes_with_space_are_offered() {
     watch.run(30, &Model { disks, ..CALM });
     watch.expect(
         "disk-filling",
-        "stops. Among the topics, the space goes to a (46.0 GB), b (46.0 GB). Move replicas to \
+        "shuts down. The topics that use the space are a (46.0 GB), b (46.0 GB). Move replicas to \
          another disk of the broker: /4 can take 80.0 GB, /3 can take 30.0 GB. Enlarge",
     );
 }
@@ -416,8 +419,8 @@ fn copy_of_a_move_is_named_and_its_end_is_no_growth() {
     assert!(!watch.cluster.checks().contains(&"broker-throttle"));
     watch.expect(
         "disk-filling",
-        "stops. Among the topics, the space goes to b (80.0 GB). A move between the broker's log \
-         directories still copies a (12.0 GB) to this disk. Cancel that move",
+        "shuts down. The topics that use the space are b (80.0 GB). A move between the broker's \
+         log directories is still copying a (12.0 GB) to this disk. Cancel that move",
     );
     assert!(watch.cluster.finding("disk-filling").topics.is_empty());
     watch.run(60, &Model { disks, ..CALM });
@@ -448,7 +451,7 @@ fn topic_that_moves_away_needs_no_remedy() {
         change.removing_replicas = Some(vec![1]);
     });
     watch.run(30, &Model { disks, ..CALM });
-    watch.expect("disk-filling", "b moves away");
+    watch.expect("disk-filling", "b is being reassigned");
     assert!(watch.cluster.commands("disk-filling").is_empty());
 }
 
@@ -489,8 +492,8 @@ fn missing_facts_cost_only_their_broker_and_few_denials() {
     assert_eq!(watch.run(280, &model), ["disk-filling"]);
     let gaps = watch.cluster.verdict(Scope::Cluster).gaps.join("\n");
     for line in [
-        "disks at brokers 2, 3: the login lacks DESCRIBE on the cluster",
-        "slow brokers at brokers 1, 2, 3: the login lacks DESCRIBE on some topics",
+        "disks at brokers 2, 3: the principal lacks DESCRIBE on the cluster",
+        "slow brokers at brokers 1, 2, 3: the principal lacks DESCRIBE on some topics",
     ] {
         assert!(gaps.contains(line), "{gaps}");
     }
