@@ -1,6 +1,7 @@
 //! Arguments that several commands share, and the messages for a wrong command line.
 
 use std::error::Error;
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -18,7 +19,7 @@ use super::report;
 pub(super) fn key_and_value(argument: &str) -> anyhow::Result<String> {
     match argument.split_once('=') {
         Some((key, _)) if !key.trim().is_empty() => Ok(argument.to_owned()),
-        _ => anyhow::bail!("write a key, = and its value, as in node.id=1"),
+        _ => anyhow::bail!("write KEY=VALUE, as in node.id=1"),
     }
 }
 
@@ -28,24 +29,24 @@ pub(super) struct StartArgs {
     /// The server.properties file.
     #[arg(value_name = "FILE", required = true)]
     pub(super) file: Option<PathBuf>,
-    /// Use this value instead of the one in the file; may be repeated.
+    /// Override a property of server.properties; may be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = key_and_value)]
     pub(super) overrides: Vec<String>,
-    /// If the log says "Recovery waits": go on without the controllers that do not answer. Metadata
-    /// that only those controllers have is lost.
+    /// If the log says "Recovery waits": continue without the controllers that do not respond.
+    /// Metadata that only those controllers have is lost.
     #[arg(long)]
     pub(super) accept_lost_vote: bool,
     /// The address of the status page, metrics and API; replaces kraftd.http.listener.
     #[arg(long, value_name = "HOST:PORT")]
     pub(super) http: Option<String>,
-    /// Like --accept-lost-vote, but go on even if most voters are down or have lost records.
-    /// Metadata that no answering controller has is lost.
+    /// Like --accept-lost-vote, but continue even if most voters are down or have lost records.
+    /// Metadata that no responding controller has is lost.
     #[arg(long)]
     pub(super) accept_lost_log: bool,
     /// The directory was restored from a backup: catch up with the other voters before voting.
     #[arg(long)]
     pub(super) restored: bool,
-    /// If the voters have conflicting logs, keep the log of this voter and lose the other log.
+    /// If the voters have conflicting metadata logs, keep this voter's log and discard the other.
     /// `kraftd quorum` prints the possible values. KRAFTD_KEEP_HISTORY sets this option, too.
     #[arg(long, value_name = "NODE@ID")]
     pub(super) keep_history: Option<Choice>,
@@ -87,6 +88,24 @@ fn invalid_override(error: &clap::Error) -> Option<String> {
         .then(|| format!("invalid value for '{option}': {cause}"))
 }
 
+/// The message for a stray argument of a `format` that has a password. clap's would repeat the
+/// argument, which can be the part of an unquoted `--add-scram` after a space.
+fn split_credential(error: &clap::Error, words: &[OsString]) -> Option<String> {
+    let argument = error.get(clap::error::ContextKind::InvalidArg)?.to_string();
+    let is_stray =
+        error.kind() == clap::error::ErrorKind::UnknownArgument && !argument.starts_with("--");
+    let is_format = words.get(1).is_some_and(|command| command == "format");
+    let has_password = words
+        .iter()
+        .any(|word| word.to_string_lossy().contains("password"));
+
+    (is_stray && is_format && has_password).then(|| {
+        "unexpected argument, not shown because it may contain a password: pass each credential \
+         as one quoted argument of --add-scram"
+            .to_owned()
+    })
+}
+
 /// Prints help, or the error in the command line.
 pub(super) fn usage(error: &clap::Error, all: &clap::Command) -> ExitCode {
     let word = std::env::args_os()
@@ -97,7 +116,9 @@ pub(super) fn usage(error: &clap::Error, all: &clap::Command) -> ExitCode {
         Some(NO_DAEMON.to_owned())
     } else {
         let unknown = word.as_deref().and_then(|it| unknown_command(it, all));
-        unknown.or_else(|| invalid_override(error))
+        unknown
+            .or_else(|| invalid_override(error))
+            .or_else(|| split_credential(error, &Vec::from_iter(std::env::args_os())))
     };
     match advice.filter(|_| error.use_stderr()) {
         Some(sentence) => report::note(&sentence),
@@ -120,5 +141,24 @@ pub(super) fn usage(error: &clap::Error, all: &clap::Command) -> ExitCode {
     match STORAGE_COMMANDS.contains(&word.as_str()) {
         true => ExitCode::FAILURE,
         false => ExitCode::from(2),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unquoted_credential_is_not_printed() {
+        let message = |line: &str| {
+            let words = Vec::from_iter(line.split(' ').map(OsString::from));
+            let parsed = crate::cli::command().try_get_matches_from(&words);
+            split_credential(&parsed.unwrap_err(), &words)
+        };
+
+        let split = message("kraftd format -c a -t b -S SCRAM-SHA-256=[name=a, password=hunter2]");
+        assert!(!split.unwrap().contains("hunter2"));
+        assert_eq!(message("kraftd format -c a -t b stray"), None);
+        assert_eq!(message("kraftd format -S password=a --standalon"), None);
     }
 }

@@ -8,27 +8,32 @@ use kraftd_core::types::{ScramMechanism, Uuid};
 
 const ITERATIONS_MIN: i32 = ScramMechanism::ITERATIONS_MIN;
 const ITERATIONS_MAX: i32 = ScramMechanism::ITERATIONS_MAX;
+/// Replaces input in an error message where Kafka's tool would print a password.
+const HIDDEN: &str = "[hidden]";
 
 /// The record of one `--add-scram` argument, `MECHANISM=[name=..,password=..]`.
 ///
 /// # Errors
 /// The argument is invalid.
 pub(super) fn record(text: &str) -> anyhow::Result<VersionedRecord> {
-    let (mechanism, settings) = text
-        .split_once('=')
-        .with_context(|| format!("Failed to find equals sign in SCRAM argument '{text}'"))?;
-    let mechanism = ScramMechanism::named(mechanism)
-        .with_context(|| format!("The add-scram mechanism {mechanism} is not supported."))?;
+    let (mechanism, settings) = text.split_once('=').with_context(|| {
+        let shown = shown_mechanism(text);
+        format!("Failed to find equals sign in SCRAM argument '{shown}'")
+    })?;
+    let mechanism = ScramMechanism::named(mechanism).with_context(|| {
+        let shown = shown_mechanism(mechanism);
+        format!("The add-scram mechanism {shown} is not supported.")
+    })?;
     let settings = Settings::parse(settings)?;
     let iterations = settings.iterations(mechanism)?;
 
     let salt = match &settings.salt {
-        Some(text) => decode("salt", text)?,
+        Some(text) => decode("salt", text, shown_value(text))?,
         // A random text without spaces, as in Java.
         None => Uuid::new_v4().simple().to_string().into_bytes(),
     };
     let salted = match (&settings.salted_password, &settings.password) {
-        (Some(text), _) if settings.salt.is_some() => decode("saltedpassword", text)?,
+        (Some(text), _) if settings.salt.is_some() => decode("saltedpassword", text, HIDDEN)?,
         (Some(_), None) => {
             bail!("You must supply 'salt' with 'saltedpassword' to add-scram");
         }
@@ -57,11 +62,36 @@ pub(super) fn record(text: &str) -> anyhow::Result<VersionedRecord> {
     })
 }
 
-fn decode(what: &str, text: &str) -> anyhow::Result<Vec<u8>> {
+/// Whether `text` is a single word, and so not several fields with a wrong separator.
+fn is_word(text: &str) -> bool {
+    text.chars()
+        .all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter))
+}
+
+fn shown_mechanism(text: &str) -> &str {
+    let is_mechanism = is_word(text) && text.to_ascii_uppercase().contains("SHA");
+    if is_mechanism || text == "PLAIN" {
+        text
+    } else {
+        HIDDEN
+    }
+}
+
+/// After a wrong separator, a value includes the next field, as in `iterations=4096;password=x`.
+fn shown_value(text: &str) -> &str {
+    if text.contains("password") {
+        HIDDEN
+    } else {
+        text
+    }
+}
+
+/// `shown` stands for `text` in the error.
+fn decode(what: &str, text: &str, shown: &str) -> anyhow::Result<Vec<u8>> {
     STANDARD
         .decode(text)
         .ok()
-        .with_context(|| format!("Failed to decode given {what}: {text}"))
+        .with_context(|| format!("Failed to decode given {what}: {shown}"))
 }
 
 #[derive(Default)]
@@ -84,8 +114,12 @@ impl Settings {
         let mut settings = Self::default();
         let mut name = None;
         for part in inner.split(',').filter(|part| !part.trim().is_empty()) {
+            // Such a part can be the rest of a password with a comma.
             let (key, value) = part.split_once('=').with_context(|| {
-                format!("Failed to find equals sign in SCRAM argument '{part}'")
+                format!(
+                    "Failed to find equals sign in SCRAM argument '{HIDDEN}'. Write each field as \
+                     KEY=VALUE; a value cannot contain a comma."
+                )
             })?;
             let quoted = value
                 .strip_prefix('"')
@@ -97,7 +131,8 @@ impl Settings {
                 "saltedpassword" => settings.salted_password = Some(value),
                 "salt" => settings.salt = Some(value),
                 "iterations" => settings.iterations = Some(value),
-                other => bail!("Unknown SCRAM configurations: {other}"),
+                other if is_word(other) => bail!("Unknown SCRAM configurations: {other}"),
+                _ => bail!("Unknown SCRAM configurations: {HIDDEN}"),
             }
         }
         settings.name = name.context("You must supply 'name' to add-scram")?;
@@ -111,7 +146,7 @@ impl Settings {
         let count: i32 = text
             .parse()
             .ok()
-            .with_context(|| format!("Failed to parse iterations count: {text}"))?;
+            .with_context(|| format!("Failed to parse iterations count: {}", shown_value(text)))?;
         let name = mechanism.constant();
         if count < ITERATIONS_MIN {
             bail!("The 'iterations' value must be >= {ITERATIONS_MIN} for add-scram using {name}");
@@ -120,5 +155,28 @@ impl Settings {
             bail!("The 'iterations' value must be <= {ITERATIONS_MAX} for add-scram using {name}");
         }
         Ok(count)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_do_not_print_passwords() {
+        for argument in [
+            "SCRAM-SHA-256:alice:hunter2",
+            "alice:hunter2=",
+            "SCRAM-SHA-256=[name=alice,password=a,hunter2]",
+            "SCRAM-SHA-256=[name=alice,password:hunter2]",
+            "SCRAM-SHA-256=[name=alice,password:hunter2==]",
+            "SCRAM-SHA-256=[name=alice,iterations=4096;password=hunter2]",
+            "SCRAM-SHA-256=[name=alice,salt=YQ== password=hunter2]",
+            "SCRAM-SHA-256=[name=alice,salt=YQ==,saltedpassword=hunter2!]",
+        ] {
+            let message = format!("{:#}", record(argument).unwrap_err());
+            assert!(message.contains(HIDDEN), "{message}");
+            assert!(!message.contains("hunter2"), "{message}");
+        }
     }
 }
