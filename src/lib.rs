@@ -8,8 +8,8 @@
 //! | [`cli`] | the commands: their arguments, their steps and their output |
 //! | [`runtime`] | the processes of a controller and an observer: start, stop, signals, stderr |
 //! | [`observer`] | reads and shows a cluster: history, HTTP, metrics, the page, and its clients |
-//! | [`kraftd_diagnosis`] | turns facts into findings and remedies, without IO |
-//! | [`kraftd_shell`] | the controller's files, sockets and logins |
+//! | [`kraftd_diagnosis`] | turns facts into findings and fixes, without IO |
+//! | [`kraftd_shell`] | the controller's files, sockets and authentication |
 //! | [`kraftd_core`] | the controller's decisions: Raft, the image and the rules, without IO |
 //!
 //! Controllers also serve their metrics and their page through [`observer`]. The process of

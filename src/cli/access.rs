@@ -22,7 +22,7 @@ const LINES_SHOWN: usize = 20;
 
 pub(super) const JSON: &str = "\
 kraftd access --json: one object
-  allowed                true, false or null for unknown; without --principal, whether any may
+  allowed                true, false, or null if unknown; without --principal, for any principal
   partial                whether a client may need a permission that the question leaves out
   reason, notes          the first line, and the others
   acls                   the ACLs in these lines, the deciding one first: the keys of acls/byId/ID,
@@ -35,18 +35,18 @@ kraftd access --json: one object
 pub(super) struct AccessArgs {
     #[command(flatten)]
     source: SourceArgs,
-    /// The user to check, such as User:shop. Without this flag, the command lists who has access.
+    /// The principal to check, such as User:shop. Without it, the command lists who has access.
     #[arg(long, value_name = "TYPE:NAME", value_parser = access::parse_principal)]
     principal: Option<Principal>,
     /// The operation to check, such as Read, Write or DescribeConfigs.
     #[arg(long, value_parser = access::parse_operation)]
     #[arg(required_unless_present_any = ["producer", "consumer"])]
     operation: Option<Operation>,
-    /// Check all that a producer needs for --topic. Add --transactional-id if the producer has one.
+    /// Check all permissions that a producer needs for --topic and, if given, --transactional-id.
     #[arg(long, conflicts_with_all = ["operation", "consumer"])]
     #[arg(requires_all = ["principal", "topic"])]
     producer: bool,
-    /// Check all that a consumer needs for --topic. Add --group if the consumer is in a group.
+    /// Check all permissions that a consumer needs for --topic and, if given, --group.
     #[arg(long, conflicts_with = "operation", requires_all = ["principal", "topic"])]
     consumer: bool,
     #[command(flatten)]
@@ -54,16 +54,16 @@ pub(super) struct AccessArgs {
     /// The client's IP address, for ACLs with a host.
     #[arg(long, value_name = "ADDRESS")]
     host: Option<IpAddr>,
-    /// The value of super.users on the nodes that decide, such as 'User:admin;User:ops'. The
-    /// controllers decide on Create, Delete (except of a group), Alter, AlterConfigs and
-    /// CreateTokens, and the brokers on most other operations.
+    /// The value of super.users on the nodes that authorize the request, such as
+    /// 'User:admin;User:ops'. Controllers authorize Create, Delete (except of a group), Alter,
+    /// AlterConfigs and CreateTokens; brokers authorize most other operations.
     #[arg(long, value_name = "LIST", value_parser = access::parse_super_users)]
     super_users: Option<BTreeSet<String>>,
     /// The value of allow.everyone.if.no.acl.found on the same nodes.
     #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "true", hide_possible_values = true)]
     allow_if_no_acl: Option<bool>,
-    /// List all principals and ACLs, not only the first.
+    /// List all principals and ACLs, not only the first few.
     #[arg(long)]
     all: bool,
     /// Print one JSON document.
@@ -78,7 +78,7 @@ struct ResourceArgs {
     /// A topic, existing or not.
     #[arg(long, value_name = "NAME")]
     topic: Option<String>,
-    /// A group.
+    /// A consumer group or other group.
     #[arg(long, value_name = "NAME")]
     group: Option<String>,
     /// The cluster.
@@ -120,17 +120,22 @@ fn observe(source: &SourceArgs) -> anyhow::Result<Observation> {
     };
     let seen = Collector::new(source, wanted).observe_metadata()?;
     if seen.doubts().contains(&Doubt::HiddenAcls) {
-        let silence = || FailureKind::Unreachable.with("No leader serves the metadata");
+        let silence = || {
+            FailureKind::Unreachable
+                .with("No active controller is available to serve the metadata log")
+        };
         let failure = seen.cluster.source.obstacle.unwrap_or_else(silence);
         return Err(failure
             .kind
             .with(format!(
-                "A broker lists the ACLs only with DESCRIBE on the cluster. {failure}"
+                "Listing the ACLs through a broker requires DESCRIBE on the cluster. {failure}"
             ))
             .into());
     }
     if seen.position().is_none() {
-        report::note("the ACLs come from a broker, which tells neither their ids nor their age");
+        report::note(
+            "the ACLs were read from a broker, so their ids and creation times are unknown",
+        );
     }
     Ok(seen)
 }

@@ -13,20 +13,20 @@ pub(super) struct RemoteArgs {
     /// Controllers of a running cluster, separated by commas.
     #[arg(long, value_name = "HOST:PORT", group = "address")]
     pub(super) bootstrap_controller: Option<String>,
-    /// Brokers of a running cluster, separated by commas. The command asks them where the
-    /// controllers are. Without access to the controllers, most commands use what the brokers know.
+    /// Brokers, separated by commas, used to find the controllers. If the controllers are not
+    /// accessible, most commands use the brokers' metadata.
     #[arg(long, value_name = "HOST:PORT", group = "address")]
     pub(super) bootstrap_server: Option<String>,
-    /// A client's properties file with security.protocol, ssl.*, sasl.* and timeouts.
+    /// A client config file with security.protocol, ssl.*, sasl.* and timeouts.
     #[arg(long, value_name = "FILE", requires = "address")]
     #[arg(value_parser = path::parser())]
     pub(super) command_config: Option<PathBuf>,
-    /// A second client's file, for the connections to brokers. Use this option if brokers need
-    /// another protocol or login than controllers. It is not a broker's server.properties.
+    /// A separate client config file (not a server.properties) for connections to brokers, if they
+    /// need a different security protocol or credentials.
     #[arg(long, value_name = "FILE", requires = "bootstrap_server")]
     #[arg(value_parser = path::parser())]
     pub(super) broker_config: Option<PathBuf>,
-    /// Connect as this saved profile says, instead of the current one; see `kraftd profile`.
+    /// Use this saved profile instead of the current one; see `kraftd profile`.
     #[arg(long, value_name = "NAME", requires = "address")]
     profile: Option<String>,
 }
@@ -42,7 +42,7 @@ impl RemoteArgs {
 pub(super) struct FetchArgs {
     #[command(flatten)]
     pub(super) remote: RemoteArgs,
-    /// The id of the running cluster, for users who may not request it (ALTER on the cluster).
+    /// The cluster id, for principals that cannot look it up (requires ALTER on the cluster).
     #[arg(long, value_name = "ID", allow_hyphen_values = true)]
     pub(super) cluster_id: Option<String>,
 }
@@ -50,7 +50,7 @@ pub(super) struct FetchArgs {
 /// Files or a running cluster.
 #[derive(Clone, Debug, Args)]
 pub(super) struct SourceArgs {
-    /// A log directory of a controller, a broker or an observer, or a backup.
+    /// A backup, or the log directory of a controller, broker or observer.
     #[arg(value_name = "SOURCE", required_unless_present = "address")]
     #[arg(conflicts_with = "address", value_parser = path::parser())]
     source: Option<PathBuf>,

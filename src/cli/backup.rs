@@ -34,8 +34,8 @@ pub(super) struct BackupArgs {
     /// The log directory of a controller, broker or observer, running or not.
     #[arg(value_name = "SOURCE", required_unless_present = "address")]
     first: Option<PathBuf>,
-    /// The new file, or - for stdout. It contains the cluster's secrets; `kraftd recover` restores
-    /// it.
+    /// The backup file to create, or - for stdout. It contains the cluster's secrets; `kraftd
+    /// recover` restores it.
     #[arg(
         value_name = "FILE",
         required_unless_present = "address",
@@ -55,7 +55,9 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
         (Some(source), Some(file)) => (Some(source), file),
         (Some(file), None) => (None, file),
         (None, _) => {
-            report::note("FILE is missing: name the new backup, or - for stdout");
+            report::note(
+                "FILE is missing: pass the path of the backup file to create, or - for stdout",
+            );
             return Ok(ExitCode::from(2));
         }
     };
@@ -101,7 +103,7 @@ fn check(source: Option<&PathBuf>, file: &Path) -> anyhow::Result<()> {
     }
     if !is_stream && file.symlink_metadata().is_ok() {
         let name = file.display();
-        bail!("{name} exists: name a new file, or - for stdout");
+        bail!("{name} exists already: pass the path of a new file, or - for stdout");
     }
     Ok(())
 }
@@ -132,7 +134,10 @@ fn write(origin: &Origin, cluster_id: Option<&str>, file: &Path) -> anyhow::Resu
     let past = origin.load(None, &mut phase("Reading"))?;
     past.notes.iter().for_each(|note| report::note(note));
     if past.lacks_records {
-        bail!("no backup was written, the source lacks records: use another node");
+        bail!(
+            "no backup was written, because the source's metadata log lacks records: use another \
+             node"
+        );
     }
 
     let at = past.provenance;

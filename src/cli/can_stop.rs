@@ -25,13 +25,13 @@ use crate::observer::metadata::observation::Observation;
 /// The keys of `--json`, for `kraftd help json`.
 pub(super) const JSON: &str = "\
 kraftd can-stop --json: the document of /api/v1/can-stop
-  answer, text           yes, no or unknown; the sentences
+  answer, text           yes, no or unknown; the explanation
   final                  waiting cannot turn the answer into a yes
-  offset, nodes          of the metadata, or null without the log; the nodes of the question
-  waitFor, silent        nodes that must return or catch up; brokers that count as gone
+  offset, nodes          the metadata offset, or null without the log; the nodes to stop
+  waitFor, silent        nodes that must return or catch up; brokers that count as down
   outcomes               the first 100 partitions, or --all, under losesData, goesOffline,
                          stopsWrites, delaysRecovery and noReserve; unavoidable repeats some
-  counts                 the whole length of each of these lists
+  counts                 the full length of each of these lists
   changes                {partition, leader, isr} after the stop; 100, or --all
   waves                  with --waves, the only key: lists of node ids
 ";
@@ -53,27 +53,27 @@ pub(super) struct CanStopArgs {
     /// All brokers of this rack.
     #[arg(long, value_name = "RACK")]
     rack: Option<String>,
-    /// Ask again until the answer is yes, waiting cannot help, or this time (such as 30m) is over.
+    /// Retry until the answer is yes, waiting cannot help, or this timeout (such as 30m) expires.
     #[arg(long, value_name = "TIME", conflicts_with = "source")]
     #[arg(value_parser = parse_time)]
     wait: Option<Option<Duration>>,
-    /// Ask whether the nodes can leave for good.
+    /// Check whether the nodes can be removed permanently.
     #[arg(long)]
     remove: bool,
-    /// Accept outages that also happen while all replicas are in sync, as with one replica.
+    /// Accept outages that happen even with a full ISR, as with replication factor 1.
     #[arg(long)]
     allow_unavoidable: bool,
-    /// min.insync.replicas of the brokers' files, for clusters whose metadata has no default.
+    /// The brokers' static min.insync.replicas, if the cluster has no dynamic default.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     min_isr: Option<u16>,
-    /// Instead, print groups of nodes that can restart together, one on each line.
+    /// Print waves: groups of nodes that can restart together, one per line.
     #[arg(long, conflicts_with_all = ["wait", "remove", "allow_unavoidable"])]
     waves: bool,
-    /// The most nodes in one wave.
+    /// The maximum number of nodes per wave.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     #[arg(conflicts_with_all = ["node", "rack"])]
     max: Option<u16>,
-    /// List all partitions, not only the first.
+    /// List all partitions, not only the first few.
     #[arg(long)]
     all: bool,
     /// Print one JSON document.
@@ -84,7 +84,7 @@ pub(super) struct CanStopArgs {
 fn parse_time(text: &str) -> anyhow::Result<Duration> {
     let signed = text.parse::<jiff::SignedDuration>().ok();
     let time = signed.and_then(|signed| Duration::try_from(signed).ok());
-    time.context("write a time with its unit, as in 90s, 30m or 2h")
+    time.context("write a duration with its unit, as in 90s, 30m or 2h")
 }
 
 pub(super) fn run(args: &CanStopArgs) -> anyhow::Result<ExitCode> {
@@ -125,7 +125,9 @@ fn without_forecast(seen: &Observation) -> Option<Answer> {
         let texts = findings_of_quorum(facts)
             .into_iter()
             .map(|found| found.text);
-        Vec::from_iter(texts.chain(["Only a leader serves the metadata.".to_owned()]))
+        Vec::from_iter(
+            texts.chain(["Only the active controller serves the metadata log.".to_owned()]),
+        )
     });
     match &source.kind {
         SourceKind::Log | SourceKind::Files { .. } => Some(unknown(true, vec![denied()?])),
@@ -199,7 +201,9 @@ fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, F
     if let Some(failure) = collector.remote.broker_failure()
         && seen.cluster.quorum.needs_outside_watch(seen.image())
     {
-        let why = format!("A sick broker may go unnoticed. {failure}.");
+        let why = format!(
+            "The brokers could not be checked, so a sick broker may go unnoticed. {failure}."
+        );
         return Ok(unknown(true, vec![why]));
     }
     let closed = super::network::block_on(closed_brokers(seen.image()))?;
@@ -273,7 +277,8 @@ fn print_waves(args: &CanStopArgs, mut collector: Collector<'_>) -> anyhow::Resu
             .collect(),
     };
     report::note(
-        "each line has the node ids of a wave; first run `kraftd can-stop --wait --node IDS`",
+        "each line lists nodes that can restart together; before each wave, run `kraftd can-stop \
+         --wait --node IDS`",
     );
     Ok(report::print_found(ExitCode::SUCCESS, text.as_bytes()))
 }

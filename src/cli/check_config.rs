@@ -105,9 +105,9 @@ fn print_text(
     let result = if starts { "starts" } else { "does not start" };
     writeln!(
         out,
-        "{}: kraftd {result} with it, {}, {}",
+        "{}: kraftd {result} with this config, {}, {}",
         OneLine(&path.to_string_lossy()),
-        counted(refusals, "refusal"),
+        counted(refusals, "error"),
         counted(warnings, "warning"),
     )
 }
@@ -156,7 +156,7 @@ mod tests {
     fn valid_file_exits_with_0_even_when_strict() {
         let (code, text) = check("", true, false);
         assert_eq!(code, FINE, "{text}");
-        assert!(text.ends_with("kraftd starts with it, 0 refusals, 0 warnings\n"));
+        assert!(text.ends_with("kraftd starts with this config, 0 errors, 0 warnings\n"));
     }
 
     #[test]
@@ -197,7 +197,7 @@ mod tests {
             .filter_map(|line| line.split(' ').next())
             .collect();
         assert_eq!(&labels[..3], ["error", "unsupported", "warning"]);
-        assert!(text.contains("kraftd does not start with it, 2 refusals"));
+        assert!(text.contains("kraftd does not start with this config, 2 errors"));
     }
 
     /// `node.id` and `broker.id` are synonyms: the finding names the one in the file.

@@ -69,7 +69,10 @@ pub(super) fn restart_with_keytab(wanted: Vec<(&str, String)>) {
         again.arg0(words.next().unwrap_or_default());
         again.args(words).envs(wanted);
         let error = again.exec();
-        tracing::warn!("Cannot restart kraftd with the variables for its keytab: {error}");
+        tracing::warn!(
+            "Cannot restart kraftd with the environment variables that Kerberos needs to find the \
+             keytab: {error}"
+        );
     }
 }
 

@@ -20,7 +20,7 @@ use super::{configuration, start};
 const MOUNTED_FILE: &str = "/mnt/shared/config/server.properties";
 const FORMAT_OPTIONS: &str = "KRAFTD_FORMAT_OPTIONS";
 const BITNAMI: &str = "KAFKA_CFG_* are variables of Bitnami's image: keep that image and set \
-                       JAVA_HOME (docs/guide/containers.md), or write them without CFG_";
+    JAVA_HOME (docs/guide/containers.md), or remove CFG_ from their names";
 
 #[derive(Parser)]
 #[command(name = FORMAT_OPTIONS, no_binary_name = true)]
@@ -92,14 +92,14 @@ fn prepare(config: &Config, file: &Path, overrides: &[String]) -> anyhow::Result
     match (variable(FORMAT_OPTIONS).as_deref(), is_empty) {
         (Some("none"), false) => Ok(()),
         (Some("none"), true) => bail!(
-            "{dir} is empty, and {FORMAT_OPTIONS} is none: mount the node's volume there. If the \
-             volume is lost, see \"Replace a voter\" in docs/guide/voters.md"
+            "{dir} is empty, and {FORMAT_OPTIONS}=none prevents formatting it: mount the node's \
+             volume there. If the volume is lost, see \"Replace a voter\" in docs/guide/voters.md"
         ),
         // Each image has another default.
         (_, true) if !is_named => bail!(
-            "KAFKA_LOG_DIRS is not set, and the default {dir} is empty and would be lost with the \
-             container: set it to the volume, which is /var/lib/kafka/data in this image and in \
-             cp-kafka"
+            "KAFKA_LOG_DIRS is not set, and the default log directory {dir} is empty and would be \
+             lost with the container: set KAFKA_LOG_DIRS to the volume's mount path, which is \
+             /var/lib/kafka/data in this image and in cp-kafka"
         ),
         _ => format(file, overrides),
     }
@@ -134,8 +134,9 @@ fn format(file: &Path, overrides: &[String]) -> anyhow::Result<()> {
             error.kind()
         )
     })?;
-    format_silently(&parsed.args, overrides)
-        .map_err(|error| anyhow!("{error:#} (format takes CLUSTER_ID and {FORMAT_OPTIONS})"))
+    format_silently(&parsed.args, overrides).map_err(|error| {
+        anyhow!("{error:#} (the options for formatting come from CLUSTER_ID and {FORMAT_OPTIONS})")
+    })
 }
 
 /// An environment variable that sets a property.

@@ -26,7 +26,7 @@ use crate::observer::metadata::past::Start;
 #[command(group = clap::ArgGroup::new("first").args(["source", "from"]).multiple(true))]
 #[command(mut_group("address", |it| it.requires("first").conflicts_with("other")))]
 pub(super) struct DiffArgs {
-    /// A log directory, the directory __cluster_metadata-0, a backup, a checkpoint or a segment.
+    /// A log directory, a __cluster_metadata-0 directory, a backup, a checkpoint or a segment.
     #[arg(value_name = "SOURCE", required_unless_present = "address")]
     #[arg(value_parser = path::parser())]
     source: Option<PathBuf>,
@@ -48,10 +48,10 @@ pub(super) struct DiffArgs {
         allow_hyphen_values = true
     )]
     to: Option<At>,
-    /// Only this topic: its partitions, its configuration and the ACLs that match it.
+    /// Only this topic: its partitions, its configs and the ACLs that match it.
     #[arg(long, value_name = "NAME", allow_hyphen_values = true)]
     topic: Option<String>,
-    /// One JSON document.
+    /// Print one JSON document.
     #[arg(long)]
     json: bool,
     /// Show passwords, SCRAM credentials and delegation tokens.
@@ -119,7 +119,7 @@ fn print_notes(before: &Past, after: &Past) {
         && one != other
     {
         report::note(&format!(
-            "these are two clusters: the first is {one}, the second {other}"
+            "the sources belong to different clusters: the first is {one}, the second {other}"
         ));
     }
     let new = after.notes.iter();

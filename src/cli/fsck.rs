@@ -89,7 +89,7 @@ fn verdict(report: &Report) -> (&'static str, &'static str) {
         ),
         Severity::Wrong if report.is_only_newer() => (
             "newer",
-            "the checksums are valid, but only a later kraftd can check the records",
+            "the checksums are valid, but only a newer kraftd release can check the records",
         ),
         Severity::Wrong => (
             "wrong",
@@ -97,8 +97,9 @@ fn verdict(report: &Report) -> (&'static str, &'static str) {
         ),
         Severity::Rot => (
             "rot",
-            "bytes of the log or of a checkpoint are damaged or missing: do not start Java with \
-             it, which may remove valid records after them",
+            "the metadata log or a checkpoint is corrupt or has missing bytes: do not start a Java \
+             broker or controller on this directory, because it may remove valid records after the \
+             damage",
         ),
     }
 }

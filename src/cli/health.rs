@@ -27,10 +27,10 @@ pub(super) struct HealthArgs {
     /// The node's kraftd.http.listener; by default KAFKA_KRAFTD_HTTP_LISTENER, or 127.0.0.1:9404.
     #[arg(long, value_name = "HOST:PORT")]
     http: Option<String>,
-    /// Only check that the process works, with or without a quorum.
+    /// Check liveness instead of readiness; this needs no quorum.
     #[arg(long)]
     live: bool,
-    /// A client's properties file with the ssl.* keys for HTTPS.
+    /// A client config file with the ssl.* configs for HTTPS.
     #[arg(long, value_name = "FILE")]
     #[arg(value_parser = path::parser())]
     command_config: Option<PathBuf>,
@@ -103,7 +103,7 @@ fn fix_for(error: &anyhow::Error) -> String {
         Some(TlsFailure::ServerNotTrusted) => {
             "check ssl.truststore.* in --command-config".to_owned()
         }
-        _ => format!("check that the node runs with this {HTTP_KEY}"),
+        _ => format!("check that the node is running, and that this address is its {HTTP_KEY}"),
     }
 }
 

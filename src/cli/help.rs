@@ -76,7 +76,7 @@ fn text(words: &[String], mut all: clap::Command) -> Result<String, clap::Error>
 }
 
 /// Every key that `--json` prints. Tests compare it with actual output.
-const JSON: &str = "\
+pub(super) const JSON: &str = "\
 Keys are lowerCamel, uuids base64url, offsets and epochs numbers, times milliseconds since 1970.
 Keys are stable; new ones may be added.
 
@@ -97,16 +97,16 @@ kraftd dump --json: a line for each batch
   crc, isValid           the stored checksum, and whether it matches the bytes
   records                the records; an unreadable one has error, type and version as numbers,
                          valueSize and hex instead of data
-and a line for each damage
+and a line for each damaged range
   file, position, offset where the damage begins, and the offset that was expected there
   damage                 torn, rot, gap, epoch or incomplete
   bytesLeft              bytes of the file from there on
   next                   file, position and offset of the next intact batch, or null
-  sentence               the same as text
+  sentence               a description of the damage
 
 kraftd dump --verify --json: a line for each file
   file, batches, records what was read
-  findings               each with kind (a damage, batch, record or io) and sentence
+  findings               each with kind (a value of damage, or batch, record or io) and sentence
   leftOut                number of findings that are not listed
 
 kraftd state --json: the value at SELECTOR, a directory as an object
@@ -121,7 +121,7 @@ kraftd state --json: the value at SELECTOR, a directory as an object
   cluster/controllers/ID id, incarnationId, zkMigrationReady, listeners, supportedFeatures
     listeners            each with listenerName, securityProtocol, host, port
     supportedFeatures    min and max for each feature
-  configs/TYPE:NAME      a text for each key
+  configs/TYPE:NAME      the value of each config
   delegationToken/ID     tokenId, owner, tokenRequester, renewers, issueTimestamp, maxTimestamp,
                          expiryTimestamp
   features               metadataVersion, finalized_NAME, zkMigrationState while one is under way
@@ -146,9 +146,9 @@ kraftd observe --follow: a line for each change
     unknown              reason: why a record was skipped
     gap                  firstOffset and lastOffset of records that are not available, and
                          netChanges: the next lines of this offset are their combined effect
-  rescue                 only in an election that overrules Kafka's choice: the rescue record
-  comparison             only in an election after a comparison of the replicas: how it ended
-  takenBack              with --source: true in the copy of a line whose record was never committed
+  rescue                 only if a more complete replica was elected than Kafka would elect
+  comparison             only if the replicas' logs were compared for an election: the outcome
+  takenBack              with --source: true if it retracts a line whose record was never committed
 
 kraftd fsck --json: one object
   path                   the argument
@@ -164,13 +164,18 @@ kraftd fsck --json: one object
 
 kraftd quorum --json: one object; with --watch, one on each line. Unknown values are null
   timestamp, clusterId, leaderId, epoch, highWatermark
+  isDynamic              true for a dynamic quorum, false for a static one
   controllers            each with id, address, directoryId, isVoter, error (why it did not
                          respond); its own role, epoch, leaderId, highWatermark and voters; and
-                         logEndOffset, lag (in records), lagMs, lastContactMs, implementation
-  observers              each with id, kind, directoryId, logEndOffset, lag, lagMs, lastContactMs
+                         logEndOffset, lag (in records), lagMs, lastContactMs, implementation.
+                         A Java follower reports less, such as no log end offset
+  observers              each with id, kind, directoryId, logEndOffset, lag, lagMs, lastContactMs;
+                         listed until five minutes after the last fetch, even a removed voter
+    kind                 broker, controller or observer. With only Java controllers, broker is a
+                         guess for nodes that are not registered controllers
   findings               each with check (the rule's name), node, what, advice, commands
   isOutside              no advertised address works from here: the report is incomplete
-  denied                 the operations on the cluster that this user lacks
+  denied                 the permissions on the cluster that this principal lacks
 
 kraftd backup --json: one object
   file, clusterId

@@ -38,10 +38,10 @@ const UNDO_MAX: usize = 100_000;
 pub(super) struct HistoryArgs {
     #[command(flatten)]
     source: SourceArgs,
-    /// Show only this topic: its partitions, its configuration and the ACLs that match it.
+    /// Show only this topic: its partitions, its configs and the ACLs that match it.
     #[arg(long, value_name = "NAME", allow_hyphen_values = true)]
     topic: Option<String>,
-    /// Show only this broker, its configuration, and topics and partitions with a replica on it.
+    /// Show only this broker, its configs, and topics and partitions with a replica on it.
     #[arg(long, value_name = "ID")]
     broker: Option<i32>,
     /// Show only changes of this type. You can repeat the flag.
@@ -58,7 +58,7 @@ pub(super) struct HistoryArgs {
     /// Print one JSON line for each change, as `observe --follow` does.
     #[arg(long)]
     json: bool,
-    /// Print Kafka's commands that take the listed changes back. kraftd does not run them.
+    /// Print the Kafka commands that undo the listed changes. kraftd does not run them.
     #[arg(long, conflicts_with = "json")]
     undo: bool,
 }
@@ -211,7 +211,7 @@ impl Report<'_> {
         match steps.iter().any(|it| !it.remedies.is_empty()) {
             true => writeln!(
                 out,
-                "# The newest change is first, and what can delete messages is last. {}\n\
+                "# The newest change is first; commands that can delete messages are last. {}\n\
                  : \"${{BOOTSTRAP:?}}\"",
                 undo::PREFACE
             )?,

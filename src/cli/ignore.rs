@@ -6,9 +6,9 @@ use kraftd_diagnosis::acceptance::{Acceptance, KEY};
 
 #[derive(Debug, Args)]
 pub(super) struct IgnoreArgs {
-    /// Accept findings unless they are Critical or Unknown: CHECK, CHECK:topic=PATTERN or
-    /// CHECK:broker=ID, each with an optional :until=DATE. Separate rules by commas, or repeat the
-    /// option.
+    /// Ignore matching findings unless they are Critical or Unknown. RULE is CHECK,
+    /// CHECK:topic=PATTERN or CHECK:broker=ID, optionally with :until=DATE. Separate rules by
+    /// commas, or repeat the option.
     #[arg(long, value_name = "RULE", value_parser = checked)]
     ignore: Vec<String>,
 }

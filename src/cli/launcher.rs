@@ -58,7 +58,10 @@ pub(super) fn run(line: &[String], all: fn() -> clap::Command) -> anyhow::Result
         _ => return Ok(hand_over()),
     };
     if let Err(reason) = check_role(words) {
-        report::note(&format!("Java runs {}: {reason:#}", quote(&words[0])));
+        report::note(&format!(
+            "starting the JVM instead of kraftd for {}: {reason:#}",
+            quote(&words[0])
+        ));
         return Ok(hand_over());
     }
     let mut platform = Platform {
@@ -119,7 +122,7 @@ fn greeting(options: &Options) -> String {
     dropped.dedup();
     dropped.insert(0, "the JVM's options for memory and tuning".to_owned());
     format!(
-        "kraftd runs in the place of Java, without JMX. It ignores {}",
+        "kraftd is running instead of the Java controller, without JMX. It ignores {}",
         dropped.join(", ")
     )
 }
@@ -133,7 +136,7 @@ fn hand_over() -> ExitCode {
         }
         Err(error) => error,
     };
-    report::note(&format!("this command needs the real Java, but {error:#}"));
+    report::note(&format!("this command needs a real JVM, but {error:#}"));
     ExitCode::from(NOT_FOUND)
 }
 
@@ -142,7 +145,7 @@ fn hand_over() -> ExitCode {
 fn real_java() -> anyhow::Result<Command> {
     let identity = |it: Metadata| (it.dev(), it.ino());
     let own = env::current_exe().and_then(fs::metadata).map(identity);
-    let own = own.context("kraftd cannot find its own program")?;
+    let own = own.context("kraftd cannot find its own executable")?;
     let is_own =
         |folder: &Path| fs::metadata(folder.join("java")).is_ok_and(|it| identity(it) == own);
     let bin = |name| Some(Path::new(&env::var_os(name).filter(|it| !it.is_empty())?).join("bin"));
@@ -154,7 +157,7 @@ fn real_java() -> anyhow::Result<Command> {
         folder.is_absolute() && file.is_ok_and(|it| it.is_file() && it.mode() & 0o111 != 0)
     };
     let folder = match bin(REAL_HOME) {
-        Some(folder) if is_own(&folder) => bail!("{REAL_HOME} names kraftd"),
+        Some(folder) if is_own(&folder) => bail!("{REAL_HOME} points to kraftd, not to a JVM"),
         Some(folder) => folder,
         None => path.iter().find(has_java).cloned().with_context(|| {
             format!("PATH has no other java: set {REAL_HOME} to the former JAVA_HOME")

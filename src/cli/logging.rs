@@ -98,8 +98,8 @@ fn loggers(level: Option<&str>, environment: Option<&str>) -> anyhow::Result<Log
     }
     if directives.iter().any(|directive| directive.contains('[')) {
         bail!(
-            "invalid RUST_LOG={text}: kraftd has no spans and filters no fields; use a level and \
-             TARGET=LEVEL, separated by commas"
+            "invalid RUST_LOG={text}: kraftd does not support span or field filters; use a level \
+             and TARGET=LEVEL, separated by commas"
         );
     }
 

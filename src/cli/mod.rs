@@ -80,9 +80,9 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run the controller role of a server.properties file.
+    /// Run a controller from a server.properties file.
     Start(StartArgs),
-    /// Run a controller from the variables of the apache/kafka image; format on the first start.
+    /// Run a controller from apache/kafka-style environment variables; format on the first start.
     #[command(mut_arg("file", |file| file.required(false)))]
     Container(StartArgs),
     /// Follow the metadata of a running cluster without changing it: status page, metrics, changes.
@@ -93,32 +93,32 @@ enum Command {
     Status(status::StatusArgs),
     /// List what changed, when and by whom, or print the commands that undo it.
     History(history::HistoryArgs),
-    /// Say whether a principal may do something, and which ACL decides.
+    /// Say whether a principal is authorized for an operation, and by which ACL.
     ///
     /// Exit codes: 0 allowed, 2 denied, 3 unknown, 1 failure.
     Access(access::AccessArgs),
-    /// Say whether brokers or controllers can stop now, and if not, for what to wait.
+    /// Say whether brokers or controllers can stop safely now, and if not, what to wait for.
     ///
     /// Exit codes: 0 yes, 2 no, 3 unknown, 1 failure.
     CanStop(can_stop::CanStopArgs),
-    /// Print a reassignment that drains brokers or evens them out; execute nothing.
+    /// Print a reassignment that drains or balances brokers, without executing it.
     ///
     /// Exit codes: 0 complete, 2 some replicas cannot move, 1 failure.
     Plan(plan::PlanArgs),
     /// Compare the replicas of partitions without a leader; with --execute, elect the best ones.
     ///
-    /// Exit codes: 0 all have a leader, 2 something is left to do, 3 no controller, 1 failure.
+    /// Exit codes: 0 all have a leader, 2 work remains, 3 no controller, 1 failure.
     #[command(mut_group("address", |group| group.required(true)))]
     Elect(elect::ElectArgs),
-    /// Say whether kraftd would have decided as the controllers of a cluster did.
+    /// Replay a metadata log, and compare the controllers' decisions with kraftd's.
     ///
-    /// Exit codes: 0 the same or known differences, 2 differences, 3 unknown, 1 failure.
+    /// Exit codes: 0 no or only known differences, 2 other differences, 3 unknown, 1 failure.
     Rehearse(rehearse::RehearseArgs),
-    /// Say which protections each voter has, or which a controller's file would have.
+    /// Show which protections are on for each voter, or would be with a server.properties file.
     ///
     /// Exit codes: 0 all on, 2 one is off, 3 unknown, 1 failure.
     Protections(protections::ProtectionsArgs),
-    /// Save, list and select the addresses and logins with which commands connect.
+    /// Save, list and select connection profiles: bootstrap addresses and client configs.
     Profile(profile::command::ProfileArgs),
     /// Run every start-up check of a server.properties file and list all findings.
     CheckConfig(CheckArgs),
@@ -128,17 +128,20 @@ enum Command {
     State(state::StateArgs),
     /// Show the differences between the metadata of two directories, files or points in time.
     Diff(diff::DiffArgs),
-    /// Compare the views of all controllers, with or without a leader.
+    /// Compare the quorum state that each controller reports, even without a leader.
+    ///
+    /// Exit codes: 0 no problems, 2 problems, 3 no controller or no leader reachable, 1 failure.
     Quorum(quorum::QuorumArgs),
-    /// Verify a metadata directory, in use or not, and change nothing.
+    /// Verify a metadata log directory without changing it; it may be in use.
     Fsck(FsckArgs),
-    /// Write the metadata of a directory or of a running cluster to a verified file.
+    /// Back up the metadata of a log directory or running cluster to a verified file.
     Backup(backup::BackupArgs),
-    /// Write the directories of a new quorum: after a lost majority, a move, or from a backup.
+    /// Write log directories for a new quorum, to restore a backup or replace a lost majority.
     Recover(recover::RecoverArgs),
-    /// Move a stopped quorum to other nodes, such as from combined nodes to controllers and back.
+    /// Move a stopped quorum to other nodes, such as from combined nodes to dedicated controllers.
     Move(recover::relocate::MoveArgs),
-    /// Give a stopped node its folder from `move` or `recover`: its new log, and its new file.
+    /// Install the new metadata log and server.properties from `move` or `recover` on a stopped
+    /// node.
     Apply(recover::apply::ApplyArgs),
     /// Exit with 0 if the local node is ready.
     Health(health::HealthArgs),
@@ -168,7 +171,7 @@ struct CheckArgs {
     /// The server.properties file.
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Use this value instead of the one in the file; may be repeated.
+    /// Override a property of server.properties; may be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = key_and_value)]
     overrides: Vec<String>,
     /// Exit with 2 for warnings, too.
@@ -182,7 +185,7 @@ struct CheckArgs {
 /// Arguments of `fsck`.
 #[derive(Debug, Args)]
 struct FsckArgs {
-    /// A log directory, the directory __cluster_metadata-0 in it, or a backup.
+    /// A log directory, its __cluster_metadata-0 directory, or a backup.
     #[arg(value_name = "DIR")]
     dir: PathBuf,
     /// Print one JSON document.

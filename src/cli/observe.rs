@@ -35,12 +35,12 @@ pub(super) struct ObserveArgs {
     file: Option<PathBuf>,
     #[command(flatten)]
     fetch: FetchArgs,
-    /// Read the log directory of a running broker or controller, without a connection or a login.
+    /// Read the log directory of a running broker or controller, without connecting to the cluster.
     #[arg(long, value_name = "DIR", conflicts_with = "address")]
     #[arg(value_parser = path::parser())]
     source: Option<PathBuf>,
     /// Compare each decision of the active controller with what kraftd would decide with the
-    /// settings of FILE. The observer logs the differences, and counts them in its metrics.
+    /// configs in FILE. The observer logs the differences, and counts them in its metrics.
     #[arg(long)]
     rehearse: bool,
     /// Keep the observer's copy of the metadata here. The default is a temporary directory.
@@ -66,13 +66,12 @@ pub(super) struct ObserveArgs {
     /// Print passwords, SCRAM credentials and delegation tokens. HTTP never shows them.
     #[arg(long, requires = "follow")]
     show_secrets: bool,
-    /// The value of min.insync.replicas in the brokers' files. Pass it if the cluster has no
-    /// dynamic default.
+    /// The brokers' static min.insync.replicas, if the cluster has no dynamic default.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     min_isr: Option<u16>,
     #[command(flatten)]
     ignore: IgnoreArgs,
-    /// Use this value instead of the one in the file; may be repeated.
+    /// Override a property of server.properties; may be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = key_and_value)]
     overrides: Vec<String>,
     #[command(flatten)]

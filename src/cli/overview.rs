@@ -8,7 +8,7 @@ use super::fit::EXAMPLE;
 
 /// Headings, and below each its commands as examples.
 const GROUPS: &str = "\
-Ask:
+Diagnose:
 status --bootstrap-controller ctl-1:9093
 history --bootstrap-controller ctl-1:9093 --topic orders --since 1h
 access /var/lib/kafka --principal User:shop --operation Read --topic orders
@@ -63,8 +63,8 @@ pub(super) fn arrange(mut all: Command) -> Command {
             .get_arguments()
             .any(|it| it.get_id() == "bootstrap_controller")
         {
-            example += "\n\nAn option for the connection can also come from a variable, such as \
-                        KRAFTD_BOOTSTRAP_CONTROLLER or KRAFTD_COMMAND_CONFIG, or from a profile.";
+            example += "\n\nConnection options can also come from a profile, or from environment \
+                        variables such as KRAFTD_BOOTSTRAP_CONTROLLER and KRAFTD_COMMAND_CONFIG.";
         }
         all = all.mut_subcommand(name, |it| it.after_help(example));
     }
@@ -94,7 +94,7 @@ mod tests {
         }
         let help = all.clone().render_long_help().to_string();
         assert!(
-            help.contains("\nAsk:\n  status ") && !help.contains("--accept-lost"),
+            help.contains("\nDiagnose:\n  status ") && !help.contains("--accept-lost"),
             "{help}"
         );
     }

@@ -40,7 +40,7 @@ pub(super) struct PlanArgs {
     /// Even out the numbers of replicas and of preferred leaders.
     #[arg(long)]
     balance: bool,
-    /// Give each partition of --topic this number of replicas.
+    /// Change the replication factor of --topic to N.
     #[arg(long, value_name = "N", requires = "topic")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=32_767))]
     replication_factor: Option<u16>,
@@ -50,10 +50,10 @@ pub(super) struct PlanArgs {
     /// Ignore racks, so that partitions may use fewer racks than now.
     #[arg(long)]
     disable_rack_aware: bool,
-    /// min.insync.replicas of the brokers' files, for clusters whose metadata has no default.
+    /// The brokers' static min.insync.replicas, if the cluster has no dynamic default.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     min_isr: Option<u16>,
-    /// Write the present replicas of the same partitions to this new file.
+    /// Save the current assignment of the affected partitions to this new file.
     #[arg(long, value_name = "FILE", value_parser = path::parser())]
     rollback: Option<PathBuf>,
     /// Also write plan and rollback to this new directory, in files of 1,000 partitions.
@@ -70,7 +70,9 @@ fn parse_pattern(text: &str) -> Result<Regex, regex::Error> {
 fn warnings(seen: &Observation) -> anyhow::Result<Vec<String>> {
     let source = &seen.cluster.source;
     if seen.doubts().contains(&Doubt::LacksRecords) {
-        bail!("records are missing, so the replicas may be outdated");
+        bail!(
+            "records are missing from the metadata log, so the replica assignments may be outdated"
+        );
     }
     let Some(view) = source.broker_view() else {
         return Ok(Vec::from_iter(seen.staleness()));
@@ -83,8 +85,9 @@ fn warnings(seen: &Observation) -> anyhow::Result<Vec<String>> {
     report::note(&view.origin(seen.image()));
     let mut warnings = view.gaps();
     warnings.push(
-        "The plan does not know hidden topics, cordoned directories, or brokers that are shutting \
-         down. A drained broker keeps its replicas of hidden topics."
+        "With broker access only, the plan does not account for cordoned directories, brokers that \
+         are shutting down, or hidden topics (those this principal may not describe). A drained \
+         broker keeps its replicas of hidden topics."
             .to_owned(),
     );
     Ok(warnings)
@@ -210,14 +213,18 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> String {
         .map(|load| load.bytes)
         .fold(0, i64::saturating_add);
     let size = match has_sizes {
-        true => format!("The copies have {}.", bytes(total)),
-        false => "It counts replicas, not bytes: sizes and free space need --bootstrap-server."
-            .to_owned(),
+        true => format!("The data to copy is {}.", bytes(total)),
+        false => {
+            "It counts replicas, not bytes: pass --bootstrap-server to include sizes and free disk \
+             space."
+                .to_owned()
+        }
     };
     let mut lines = vec![match plan.moves.is_empty() {
         true => "The plan is empty.".to_owned(),
         false => format!(
-            "The plan copies {} (the result below needs at least {}) and only reorders {}. {size}",
+            "The plan copies {} (the distribution below needs at least {}) and only reorders the \
+             replicas of {}. {size}",
             count(copies, "replica"),
             number(plan.lower_bound()),
             count(reorders.len(), "partition")
@@ -231,7 +238,7 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> String {
     }
     lines.extend(plan.failures.iter().chain(&plan.warnings).cloned());
     if plan.moves.len() > BATCH && args.batches.is_none() {
-        lines.push("That is much for one step: see --batches.".to_owned());
+        lines.push("That is a lot for one reassignment: split it with --batches.".to_owned());
     }
     let mut out = Text::for_stderr();
     lines.iter().for_each(|line| out.prose(0, line));

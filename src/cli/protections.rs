@@ -30,9 +30,9 @@ kraftd protections --json: one object
 /// Arguments of `protections`.
 #[derive(Debug, Args)]
 pub(super) struct ProtectionsArgs {
-    /// The server.properties of a controller, also before its switch. The command tries that file's
-    /// login at the brokers from this machine. Without an address, it finds the brokers in the
-    /// file's log directory.
+    /// A controller's server.properties, even if it still runs Java. The command tests its broker
+    /// credentials from this machine. Without a bootstrap address, it finds the brokers in the
+    /// controller's metadata log.
     #[arg(value_name = "FILE", required_unless_present = "address")]
     #[arg(value_parser = path::parser())]
     file: Option<PathBuf>,
@@ -84,8 +84,8 @@ fn of_file(file: &Path, fetch: &FetchArgs) -> anyhow::Result<Table> {
     let dir = &config.metadata_log_dir;
     if !fetch.remote.is_given() && !dir.join(PARTITION_DIR).exists() {
         bail!(
-            "{} has no metadata log that names the brokers: add --profile NAME, or \
-             --bootstrap-controller",
+            "{} has no metadata log from which to read the brokers' addresses: add --profile NAME, \
+             or --bootstrap-controller",
             dir.display()
         );
     }
@@ -93,7 +93,7 @@ fn of_file(file: &Path, fetch: &FetchArgs) -> anyhow::Result<Table> {
     let cluster_id = past
         .cluster
         .as_deref()
-        .context("the metadata does not name its cluster")?;
+        .context("the cluster id of this metadata log is unknown")?;
 
     let offset = past.provenance.offset;
     let trial = runtime::try_file(config, logins, &past.image, offset, cluster_id);
@@ -146,16 +146,19 @@ fn text(table: &Table, is_of_file: bool) -> String {
     let mut all = table.columns.values().flatten();
     let has_exception = all.any(|own| own.force == Force::On && !own.protection.is_report());
     let what = match table.force() {
-        Force::On => "all default protections. The unused ones are optional",
+        Force::On => "all default protections on. Those shown as unused are optional",
         Force::Unused if has_exception => {
-            "Java's partition elections (kraftd.protections.enable=false), but further keys turn \
-             single protections on"
+            "the protections off by default (kraftd.protections.enable=false), but other configs \
+             turn individual protections on"
         }
-        Force::Unused => "Java's partition elections (kraftd.protections.enable=false)",
+        Force::Unused => {
+            "the protections off (kraftd.protections.enable=false), so partition leaders are \
+             elected as by the Java controller"
+        }
         Force::Off | Force::Unknown => return out.out,
     };
     let who = match is_of_file {
-        true => "With this file, kraftd has",
+        true => "With this config, kraftd has",
         false => "All voters have",
     };
     out.row("");

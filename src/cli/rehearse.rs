@@ -16,32 +16,33 @@ use crate::runtime;
 /// The keys of `--json`, for `kraftd help json`.
 pub(super) const JSON: &str = "\
 kraftd rehearse --json: one object
-  equal, different       records; known: the part of different with a known reason
-  decisions, notCompared decisions; reasons: the number of notCompared for each reason
+  equal, different       record counts; known: how many differences have a known reason
+  decisions, notCompared decision counts; reasons: notCompared by reason
   kinds                  the number of compared decisions of each kind, 0 if the log has none
-  partial                whether the log lacks a restart of a broker that has partitions
+  partial                true if the log contains no restart of a broker that has partitions
   from, until            the period of the log (ISO-8601), or null
-  partitionChanges       the records of the log with a change of a partition that were compared
-  unexplained            the first 100 offsets of such changes that no request explains
+  partitionChanges       the number of partition change records that were compared
+  uncleanElections       how many of those are unclean elections among several replicas
+  unexplained            the first 100 offsets of partition changes that no request explains
   differences            the first 100 of each kind: offset, cause, partition, known (the reason),
                          log and kraftd (a record or null), and refusal
   complete               whether all files could be read
   config                 with --config: the document of check-config
 ";
 
-const HINT: &str = "This used Kafka's defaults. If the controllers' files set others, such as \
-                    min.insync.replicas, pass one of them with --config.";
+const HINT: &str = "The comparison used Kafka's default configs. If the controllers override any, \
+    such as min.insync.replicas, pass the server.properties of one with --config.";
 
 const MORE: &str = "Next: restart one broker when `kraftd can-stop` allows it, and rehearse again \
-    on a log directory or the running cluster; a backup has no decisions. Or let `kraftd observe \
-    --rehearse` compare each decision from now on.";
+    on a log directory or the running cluster; a backup has no log to replay. Or let `kraftd \
+    observe --rehearse` compare each decision from now on.";
 
 const COMBINED: &str = "Next: this node is both broker and controller, and kraftd replaces only a \
     controller. Give the controller its own process first: follow \
     docs/guide/combined-nodes.md. The comparison above is valid nevertheless.";
 
 const SOURCE: &str = "The log directory of a controller, a broker or an observer. A backup does \
-    not work, because it has no decisions";
+    not work, because it has no log to replay";
 
 /// Arguments of `rehearse`.
 #[derive(Debug, Args)]
@@ -49,7 +50,7 @@ const SOURCE: &str = "The log directory of a controller, a broker or an observer
 pub(super) struct RehearseArgs {
     #[command(flatten)]
     source: SourceArgs,
-    /// A controller's server.properties. kraftd checks the file and decides with its settings.
+    /// A controller's server.properties. kraftd checks it and replays with its configs.
     #[arg(long, value_name = "FILE", value_parser = path::parser())]
     config: Option<PathBuf>,
     /// Print one JSON document.

@@ -146,7 +146,8 @@ impl Remote {
             }
             // The exit code of `Unreachable` stands for controllers.
             Err(failure) if failure.kind != FailureKind::Invalid => {
-                let advice = "Name several brokers. If no broker runs, use --bootstrap-controller";
+                let advice = "List several brokers in --bootstrap-server. If no broker is running, \
+                              use --bootstrap-controller";
                 Err(FailureKind::Invalid.with(format!("{failure}. {advice}")))
             }
             Err(failure) => Err(failure.clone()),
@@ -307,7 +308,7 @@ impl Remote {
             && !name.contains(['/', ':'])
             && !Path::new(name).exists()
         {
-            bail!("{name} is no file or directory; for a topic, write --topic {name}");
+            bail!("{name} is not a file or directory; for a topic, write --topic {name}");
         }
         self.open(path, wants_history)
     }
@@ -376,7 +377,7 @@ pub(super) fn files(path: &Path) -> Result<Origin, Failure> {
     let port = name.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
     if matches!(port, Some(Ok(_))) && !path.exists() {
         let hint = format!("for a running cluster, pass --bootstrap-controller {name}");
-        return Err(FailureKind::Invalid.with(format!("{name} is no file or directory; {hint}")));
+        return Err(FailureKind::Invalid.with(format!("{name} is not a file or directory; {hint}")));
     }
     Ok(Origin::Files(path.to_path_buf()))
 }

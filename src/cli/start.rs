@@ -60,7 +60,9 @@ impl Platform {
         }));
         if !names.is_empty() {
             let names = names.join(", ");
-            report::note(&format!("ignored, since no key has such a name: {names}"));
+            report::note(&format!(
+                "ignored, since they match no known config: {names}"
+            ));
         }
 
         self.advice.into_iter().for_each(report::note);

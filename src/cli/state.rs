@@ -20,7 +20,7 @@ use crate::observer::metadata::{Unknown, View, json, text};
 #[command(override_usage = "kraftd state SOURCE [SELECTOR] [OPTIONS]
        kraftd state --bootstrap-controller HOST:PORT [SELECTOR] [OPTIONS]")]
 pub(super) struct StateArgs {
-    /// A log directory, the directory __cluster_metadata-0, a backup, a checkpoint or a segment.
+    /// A log directory, a __cluster_metadata-0 directory, a backup, a checkpoint or a segment.
     #[arg(value_name = "SOURCE", required_unless_present = "address")]
     #[arg(value_parser = path::parser())]
     source: Option<PathBuf>,
@@ -38,7 +38,7 @@ pub(super) struct StateArgs {
     #[arg(long, value_name = "OFFSET|TIME", value_parser = past::parse_at)]
     #[arg(allow_hyphen_values = true)]
     at: Option<At>,
-    /// One JSON document, with everything below SELECTOR.
+    /// Print one JSON document with everything below SELECTOR.
     #[arg(long)]
     json: bool,
     /// Show passwords, SCRAM credentials and delegation tokens.
@@ -92,14 +92,14 @@ fn explain(unknown: &Unknown, view: View<'_>, is_json: bool) -> anyhow::Result<E
     match topic {
         Some(topic) if view.image.topic_by_name(topic).is_none() => bail!(
             "{unknown}. If the topic was deleted, `kraftd history --topic {}` on the same source \
-             shows when, and `--type topic --undo` its definition.",
+             shows when, and adding `--type topic --undo` prints its definition.",
             word(topic)
         ),
         Some(topic) if unknown.path == "configs" && name == unknown.name => {
             let line = if is_json {
                 "{}".to_owned()
             } else {
-                format!("{} has no overrides.", text::one_line(topic))
+                format!("{} has no config overrides.", text::one_line(topic))
             };
             Ok(report::print(|out| writeln!(out, "{line}")))
         }

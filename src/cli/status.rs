@@ -24,7 +24,7 @@ kraftd status --json: the document of /api/v1/status; times are ISO-8601
     absentSince          null, unless a running node keeps a finding that comes and goes
     text, effects        the cause, and {state, count, text} of its partitions
     advice, commands     what to do
-    actions              the same as names, such as start-broker
+    actions              the advice as identifiers, such as start-broker
     brokers, controller, topics, partitions   what it concerns
   affected               partitions under offline, underMinIsr, underReplicated and reassigning
   truncated              a list was cut at 100 entries; --all prevents that
@@ -36,11 +36,11 @@ kraftd status --json: the document of /api/v1/status; times are ISO-8601
     since, complete      all changes after this time are known; whether that covers 30 minutes
   reasons                the findings without advice, and their effects: {severity, text, command}
   brokers, topics, partitions   counts of the whole cluster: total, fenced, and as in affected
-  accepted               {check, severity, text} of the findings that --ignore has taken out
+  accepted               {check, severity, text} of the findings that --ignore suppressed
   mode                   a text if kraftd.protections.enable is known to be false, else null
-  checked, notCovered    what kraftd has looked at; a sentence on what it never looks at
-  unchecked              the facts that are missing, in one text for each reason
-  uncheckedChecks        the names of the checks that need those facts
+  checked, notCovered    what kraftd checked; what it never checks
+  unchecked              the missing information, one text for each reason
+  uncheckedChecks        the names of the checks that were skipped
   assumedMinIsr          used where the metadata has no min.insync.replicas
   complete, provenance   whether all metadata was read; up to where, or null without the log
   clusterId, version     of the cluster, and of kraftd
@@ -52,7 +52,7 @@ kraftd status --json: the document of /api/v1/status; times are ISO-8601
 pub(super) struct StatusArgs {
     #[command(flatten)]
     source: SourceArgs,
-    /// Check only this topic, and explain each of its partitions that is in trouble.
+    /// Check only this topic, and explain each of its unhealthy partitions.
     #[arg(long, value_name = "TOPIC", conflicts_with = "broker")]
     topic: Option<String>,
     /// Check only this broker and its partitions.
@@ -63,7 +63,7 @@ pub(super) struct StatusArgs {
     all: bool,
     #[command(flatten)]
     ignore: IgnoreArgs,
-    /// min.insync.replicas of the brokers' files, for clusters whose metadata has no default.
+    /// The brokers' static min.insync.replicas, if the cluster has no dynamic default.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     min_isr: Option<u16>,
     /// Print one JSON document.

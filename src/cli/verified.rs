@@ -23,8 +23,8 @@ pub(crate) fn quorum(origin: &Origin, past: &Past) -> anyhow::Result<Quorum> {
     let last = past.provenance.offset;
     if last < Offset::ZERO || past.image.features().metadata_version().is_none() {
         bail!(
-            "{} has no metadata of a cluster that has run; a checkpoint needs its original name, \
-             OFFSET-EPOCH.checkpoint",
+            "{} has no metadata from a cluster that has been started; if it is a checkpoint, it \
+             needs its original file name, OFFSET-EPOCH.checkpoint",
             origin.name().display()
         );
     }
@@ -35,12 +35,12 @@ pub(crate) fn quorum(origin: &Origin, past: &Past) -> anyhow::Result<Quorum> {
 pub(crate) fn cluster_id(found: Option<&str>, given: Option<&str>) -> anyhow::Result<String> {
     match (found, given) {
         (Some(found), Some(given)) if found != given => {
-            bail!("the source is of cluster {found}, but --cluster-id is {given}")
+            bail!("the source belongs to cluster {found}, but --cluster-id is {given}")
         }
         (Some(id), _) | (_, Some(id)) if !id.is_empty() => Ok(id.to_owned()),
         _ => bail!(
-            "the source does not name its cluster: pass --cluster-id, as in the meta.properties of \
-             a broker"
+            "the source has no cluster id: pass --cluster-id with the id from a broker's \
+             meta.properties"
         ),
     }
 }

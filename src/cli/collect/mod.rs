@@ -115,8 +115,9 @@ impl<'a> Collector<'a> {
         Err(source.obstacle.clone().unwrap_or_else(|| {
             let texts = findings_of_quorum(&seen.cluster).into_iter();
             let texts = String::from_iter(texts.map(|found| found.text + " "));
-            FailureKind::Unreachable
-                .with(texts + "Only a leader serves the metadata: see `kraftd quorum`")
+            FailureKind::Unreachable.with(
+                texts + "Only the active controller serves the metadata log: see `kraftd quorum`",
+            )
         }))
     }
 

@@ -109,7 +109,11 @@ pub(super) fn watch(
         return Ok(Watched::default());
     };
     let Some(Listener::Named(listener)) = Listener::with(image, &brokers.addresses) else {
-        let why = Reason::Other("the brokers list unregistered addresses".to_owned());
+        let why = Reason::Other(
+            "the addresses in the brokers' Metadata response match none of their registered \
+             listeners"
+                .to_owned(),
+        );
         return Ok(Watched {
             sampling: Fact::Missing(why),
             ..Watched::default()

@@ -33,24 +33,24 @@ use crate::observer::metadata::origin::Origin;
 /// Arguments of `dump`.
 #[derive(Clone, Debug, Default, Args)]
 pub(super) struct DumpArgs {
-    /// Log directories, directories __cluster_metadata-0, backups, segments (*.log) or checkpoints
+    /// Log directories, __cluster_metadata-0 directories, backups, segments (*.log) or checkpoints
     /// (*.checkpoint).
     #[arg(value_name = "PATH", required_unless_present = "address")]
     #[arg(conflicts_with = "address")]
     #[arg(value_parser = path::parser())]
     pub(super) paths: Vec<PathBuf>,
-    /// One JSON object a line: batches with their records inside, and damage.
+    /// Print one JSON line for each batch, with its records, and for each damaged range.
     #[arg(long)]
     pub(super) json: bool,
-    /// Only records with these offsets, A and B included; either may be left out. A checkpoint
-    /// counts its records from 0.
+    /// Only records from offset A to B, inclusive; either may be omitted. In a checkpoint, offsets
+    /// start at 0.
     #[arg(long, value_name = "A..B", allow_hyphen_values = true)]
     pub(super) offsets: Option<Offsets>,
     /// Only records of this type, such as TOPIC_RECORD, topic, acl or LeaderChange; may be
     /// repeated.
     #[arg(long = "type", value_name = "TYPE")]
     pub(super) types: Vec<Type>,
-    /// Only records of this topic: by its name, and by every id that it has in the files.
+    /// Only records of this topic, matched by name or by any topic id it has had.
     #[arg(long, value_name = "NAME")]
     pub(super) topic: Option<String>,
     /// Check checksums, offsets, epochs, counts and every record, and print what is wrong.
@@ -175,7 +175,9 @@ impl Dump<'_> {
     fn complain(&mut self, sentence: &str) {
         let sentence = match self.complaints.len() {
             COMPLAINTS_MAX.. => return,
-            n if n + 1 == COMPLAINTS_MAX => "more could not be read; see the output",
+            n if n + 1 == COMPLAINTS_MAX => {
+                "further records could not be read; see the dump on stdout"
+            }
             _ => sentence,
         };
         self.complaints.push(sentence.to_owned());

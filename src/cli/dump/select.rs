@@ -85,7 +85,7 @@ impl FromStr for Type {
         let near = Vec::from_iter(names().filter(is_near));
         if near.is_empty() {
             let all = Vec::from_iter(names());
-            bail!("no such record type; there are {}", all.join(", "));
+            bail!("no such record type; valid types: {}", all.join(", "));
         }
         bail!("no such record type; similar: {}", near.join(", "))
     }

@@ -37,16 +37,16 @@ kraftd elect --json: one object
     costs                what electing a leader does to the log of a broker: the offsets that are
                          dropped, trimmed and revived, each as [first, end] or null, and a text.
                          If compared is false, it is unknown which offsets are dropped
-    longestInSync        of the replicas that answered; null if the metadata log does not show it
-    recommended, hints   the broker for --accept-recommended, or null; sentences on the choice
-    unseen               the brokers whose old logs the election overwrites unseen
+    longestInSync        the responding replica that stayed in the ISR longest; null if unknown
+    recommended, hints   the broker for --accept-recommended, or null; notes on the choice
+    unseen               the brokers whose logs the election overwrites without a comparison
     outcome              planned, online, worse, changed, refused, or why there is no election:
                          no-replica, unanswered, undecided, replaced, empty, held, last-leader,
                          comparing, demoted, unregistered, cordoned
     problem, leader      what to do, and the new leader; or null
-  restored               the number of replica lists that have their original order again
-  changedByOthers        partitions whose lists were not restored for this reason
-  unrestored, refusal    partitions whose lists are still in --file; the controller's reason
+  restored               the number of replica assignments restored to their original order
+  changedByOthers        partitions not restored because someone else reassigned them
+  unrestored, refusal    partitions whose assignments are still in --file; the controller's reason
 ";
 
 /// Without `request.timeout.ms`. Brokers are busy after an outage.
@@ -65,31 +65,31 @@ pub(super) struct ElectArgs {
     /// Only this partition of --topic.
     #[arg(long, value_name = "N", requires = "topic")]
     partition: Option<i32>,
-    /// Elect the best replicas. The other replicas then delete the messages that the new leader
+    /// Elect the best replicas. The other replicas then truncate the messages that the new leader
     /// lacks.
     #[arg(long)]
     execute: bool,
     /// Also elect the recommended replicas, whose logs are probably but not provably the best.
     #[arg(long, conflicts_with = "broker")]
     accept_recommended: bool,
-    /// Elect this broker where no replica is known to have all messages of the others.
+    /// Elect this broker for partitions where no replica provably has the most complete log.
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(i32).range(0..))]
     broker: Option<i32>,
-    /// Also elect if a running replica has not answered.
+    /// Elect even if a running replica has not responded.
     #[arg(long)]
     allow_unanswered: bool,
-    /// Also elect an empty replica while another one, which may have messages, is down.
+    /// Elect an empty replica even if another one, which may have messages, is down.
     #[arg(long)]
     allow_empty: bool,
-    /// Remove unregistered brokers from the replica lists whose order must change.
+    /// Remove unregistered brokers from replica assignments that must be reordered.
     #[arg(long)]
     drop_unregistered: bool,
-    /// The command reorders replica lists for the election, and saves the original lists in this
-    /// file. After an interruption, the next run restores them.
+    /// The command temporarily reorders replica assignments, and saves the originals in this file.
+    /// After an interruption, the next run restores them.
     #[arg(long, value_name = "FILE", default_value = "kraftd-elect.json")]
     #[arg(value_parser = path::parser())]
     file: PathBuf,
-    /// List all partitions, not only the first.
+    /// List all partitions, not only the first few.
     #[arg(long)]
     all: bool,
     /// Print one JSON document.
@@ -121,7 +121,8 @@ pub(super) fn run(args: &ElectArgs) -> anyhow::Result<ExitCode> {
             return failure;
         }
         failure.kind.with(format!(
-            "{failure}\nThe same command finishes the job, with {file}."
+            "{failure}\nRun the same command again to restore the replica assignments saved in \
+             {file}."
         ))
     };
     let earlier = cluster.saved.read()?;
@@ -166,7 +167,9 @@ fn load(remote: &Remote, wants_history: bool) -> anyhow::Result<Past> {
     progress::restart();
     let past = remote::load(&remote.open(None, wants_history)?, wants_history)?;
     if past.lacks_records {
-        bail!("records of the metadata are missing or unknown to this release");
+        bail!(
+            "the metadata log is incomplete, or has records that this kraftd release cannot read"
+        );
     }
     Ok(past.known()?)
 }
@@ -261,7 +264,8 @@ impl Cluster<'_> {
                 return Ok(refusals.collect());
             }
             Ok(Err(ErrorCode::ClusterAuthorizationFailed)) => {
-                let text = "the controller has refused: the user needs ALTER on the cluster";
+                let text =
+                    "the controller denied the request: the principal needs ALTER on the cluster";
                 return Err(FailureKind::Invalid.with(text));
             }
             Ok(Err(code)) => code.to_string(),

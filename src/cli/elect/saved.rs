@@ -29,7 +29,7 @@ pub(crate) fn lock(path: &Path) -> anyhow::Result<File> {
     let file = File::open(dir).with_context(|| format!("cannot open {name}"))?;
     match file.try_lock() {
         Err(TryLockError::WouldBlock) => {
-            bail!("another `kraftd elect --execute` uses {name}; wait for its end")
+            bail!("another `kraftd elect --execute` uses {name}; wait until it finishes")
         }
         _ => Ok(file),
     }
@@ -50,14 +50,16 @@ impl Saved {
             .as_array()
             .and_then(|entries| entries.iter().map(parse).collect());
         let why = match (all["clusterId"].as_str(), lists) {
-            _ if all["format"] != FORMAT => "is damaged, or no file of `kraftd elect`".to_owned(),
+            _ if all["format"] != FORMAT => {
+                "is damaged, or was not written by `kraftd elect`".to_owned()
+            }
             _ if all["version"] != VERSION => "needs a newer release of kraftd".to_owned(),
             (Some(id), Some(lists)) if id == self.cluster_id => return Ok(lists),
             (Some(id), Some(_)) => format!("belongs to the cluster {}", quote(id)),
             _ => "is damaged".to_owned(),
         };
         bail!(
-            "{} {why}; name another one with --file",
+            "{} {why}; pass another path with --file",
             self.path.display()
         )
     }
@@ -88,7 +90,7 @@ impl Saved {
             "partitions": Value::from_iter(lists),
         });
         let written = atomic::replace(&self.path, format!("{all}\n").as_bytes());
-        written.map_err(|error| anyhow!("{error}; name another file with --file"))
+        written.map_err(|error| anyhow!("{error}; pass another path with --file"))
     }
 }
 

@@ -214,10 +214,14 @@ fn mistake(line: &Line, role: Role) -> Option<String> {
     Some(match near {
         // Such a line can be a part of a password or of a private key.
         _ if !is_known && !is_key => {
-            "is no setting; if it continues a value, end the previous line with \\".to_owned()
+            "this line is not a property; if it continues a value, end the previous line with \\"
+                .to_owned()
         }
         _ if is_public(key) && JOINED.is_match(&line.value) => {
-            format!("{key} goes on with another setting; give each a line, without \\ at its end")
+            format!(
+                "the value of {key} contains another property; put each property on its own line, \
+                 without \\ at the end"
+            )
         }
         Some(name) if !is_known => format!("{key} is unknown; write {name}"),
         _ if !is_known && STARTS.iter().any(|start| key.starts_with(start)) => {
@@ -225,12 +229,14 @@ fn mistake(line: &Line, role: Role) -> Option<String> {
         }
         _ if key.starts_with("bootstrap.") && key != role.key => {
             format!(
-                "{key} belongs in the other file of the profile; this one takes {}",
+                "{key} belongs in the profile's other client config; this one takes {}",
                 role.key
             )
         }
         _ if key == acceptance::KEY => line.value.parse::<Acceptance>().err()?.to_string(),
-        _ if key == "process.roles" => format!("{key} is a key of a node; use a client's file"),
+        _ if key == "process.roles" => {
+            format!("{key} belongs in a server.properties; use a client config file")
+        }
         _ if is_path && !path.is_empty() && !path.starts_with(['/', '$']) => {
             format!("{key} is relative; write an absolute path, which works from any directory")
         }

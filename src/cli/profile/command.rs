@@ -37,14 +37,14 @@ pub(in crate::cli) struct ProfileArgs {
 enum Action {
     /// List the profiles, and check their files. This is the default.
     List,
-    /// Save addresses and copies of client files under a name, and make that the current profile.
+    /// Save bootstrap addresses and copies of client configs as a profile, and make it current.
     Save(SaveArgs),
     /// Print the files of a profile, without the values that may be secret.
     Show {
         /// The default is the current profile.
         name: Option<String>,
     },
-    /// Delete a profile with its copies of the client files.
+    /// Delete a profile with its copies of the client configs.
     Delete {
         /// A saved profile.
         name: String,
@@ -67,10 +67,10 @@ struct SaveArgs {
     /// Some brokers, separated by commas.
     #[arg(long, value_name = "HOST:PORT", group = "address")]
     bootstrap_server: Option<String>,
-    /// A client's properties file with the login.
+    /// A client config file with the security protocol and credentials.
     #[arg(long, value_name = "FILE", value_parser = path::parser())]
     command_config: Option<PathBuf>,
-    /// A second client's file, if brokers need another login than controllers.
+    /// A separate client config file for brokers, if they need different credentials.
     #[arg(long, value_name = "FILE", requires = "bootstrap_server", value_parser = path::parser())]
     broker_config: Option<PathBuf>,
     #[command(flatten)]
@@ -82,7 +82,7 @@ pub(in crate::cli) fn run(args: &ProfileArgs) -> anyhow::Result<ExitCode> {
     for name in VARIABLES {
         if std::env::var_os(name).is_some_and(|value| !value.is_empty()) {
             report::note(&format!(
-                "{name} wins over the current profile until you unset it"
+                "{name} overrides the current profile until you unset it"
             ));
         }
     }
@@ -95,7 +95,7 @@ pub(in crate::cli) fn run(args: &ProfileArgs) -> anyhow::Result<ExitCode> {
             save(&profiles, args)?;
             for rule in old.difference(&rules(&profiles, &args.name)) {
                 report::note(&format!(
-                    "the profile no longer accepts {rule}; to keep that rule, repeat the command \
+                    "the profile no longer ignores {rule}; to keep that rule, repeat the command \
                      with --ignore '{rule}'"
                 ));
             }
@@ -171,7 +171,7 @@ fn list(profiles: &Profiles) -> anyhow::Result<ExitCode> {
 fn show(profiles: &Profiles, name: Option<String>) -> anyhow::Result<ExitCode> {
     let name = name
         .or_else(|| profiles.current())
-        .context("no profile is current: name one")?;
+        .context("there is no current profile: pass a profile name")?;
     let (profile, mut text) = (profiles.read(&name)?, String::new());
     for side in profile.controllers.iter().chain(&profile.brokers) {
         text += &format!("# {}\n", side.file.display());
@@ -201,7 +201,7 @@ fn delete(profiles: &Profiles, name: &str) -> anyhow::Result<ExitCode> {
     }) {
         let path = other.path();
         bail!(
-            "{} is no file of the profile: move it away first",
+            "{} is not part of the profile: move it elsewhere first",
             path.display()
         );
     }

@@ -38,7 +38,7 @@ impl Profile {
             .all(|side| side.servers.is_none())
         {
             bail!(
-                "{} names no cluster: it needs {} in {}, or {} in {}",
+                "{} has no bootstrap address: it needs {} in {}, or {} in {}",
                 dir.display(),
                 CONTROLLERS.key,
                 CONTROLLERS.file,
@@ -68,7 +68,8 @@ impl Profiles {
     }
 
     fn folder(&self) -> anyhow::Result<&Path> {
-        let missing = || format!("profiles need a folder: set HOME or {FOLDER_VARIABLE}");
+        let missing =
+            || format!("cannot locate the directory for profiles: set HOME or {FOLDER_VARIABLE}");
         self.0.as_deref().with_context(missing)
     }
 
@@ -80,7 +81,7 @@ impl Profiles {
             || !name.chars().all(is_valid)
         {
             bail!(
-                "'{}' cannot name a profile: use letters, digits, '.', '_' and '-'",
+                "'{}' is not a valid profile name: use letters, digits, '.', '_' and '-'",
                 quote(name)
             );
         }
@@ -108,7 +109,7 @@ impl Profiles {
         let dir = self.path(name)?;
         if !dir.is_dir() {
             let folder = self.folder()?.display();
-            bail!("{folder} has no profile {name}: `kraftd profile` lists all");
+            bail!("{folder} has no profile {name}: `kraftd profile` lists the saved ones");
         }
         Ok(dir)
     }

@@ -53,7 +53,7 @@ fn parse_timeout(text: &str) -> anyhow::Result<Duration> {
     let timeout = signed.and_then(|signed| Duration::try_from(signed).ok());
     timeout
         .filter(|timeout| !timeout.is_zero() && *timeout <= TIMEOUT_MAX)
-        .context("write a time above 0 and up to 1h with its unit, as in 3s or 500ms")
+        .context("write a duration above 0 and up to 1h with its unit, as in 3s or 500ms")
 }
 
 pub(super) fn run(args: &QuorumArgs) -> anyhow::Result<ExitCode> {
@@ -78,7 +78,7 @@ pub(super) fn run(args: &QuorumArgs) -> anyhow::Result<ExitCode> {
     {
         let none = Answer {
             view: Err(Reason::Other(
-                "the broker has passed on no report".to_owned(),
+                "the broker returned no DescribeQuorum result".to_owned(),
             )),
             way: Way::Given,
             ..first.clone()

@@ -186,12 +186,15 @@ pub(super) fn text(
         (true, false) => lines.push(
             "No problems in the quorum. `kraftd status` checks brokers and partitions.".to_owned(),
         ),
-        (true, true) => lines.push("The leader reports that all voters fetch.".to_owned()),
+        (true, true) => lines.push("The leader reports that all voters are fetching.".to_owned()),
         (false, _) => {}
     }
     if quorum.is_forwarded() {
-        lines
-            .push("Not checked: the voters' views. A broker has passed on this report.".to_owned());
+        lines.push(
+            "Not checked: each voter's own view of the quorum. This is only the leader's report, \
+             forwarded by a broker."
+                .to_owned(),
+        );
     } else if quorum.is_outside {
         let addresses = quorum.members.iter().filter_map(|it| it.address.as_ref());
         let hint = outside_hint(quorum, findings);
@@ -203,7 +206,7 @@ pub(super) fn text(
     let denied = denied(quorum).join(", ");
     if !denied.is_empty() {
         lines.push(format!(
-            "The report is incomplete: this user lacks {denied} on the cluster."
+            "The report is incomplete: this principal lacks {denied} on the cluster."
         ));
     }
     lines.iter().for_each(|line| out.prose(0, line));

@@ -31,13 +31,13 @@ use crate::runtime::check_authorizer;
 /// Arguments of `apply`.
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ApplyArgs {
-    /// The node's folder, such as NEW_DIR/node-11.
+    /// The folder that `move` or `recover` wrote for this node, such as NEW_DIR/node-11.
     #[arg(value_name = "FOLDER", value_parser = path::parser())]
     folder: PathBuf,
-    /// The node's server.properties. If the folder has a file, that one takes this place.
+    /// The node's server.properties. If FOLDER contains a server.properties, it replaces this file.
     #[arg(value_name = "FILE", value_parser = path::parser())]
     config: PathBuf,
-    /// Go on although the folder lacks later changes, or a broker still runs.
+    /// Continue even if FOLDER lacks newer metadata changes, or a broker is still running.
     #[arg(long)]
     accept_loss: bool,
 }
@@ -75,7 +75,10 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
 
     let id = node.id;
     if is_in_use && has_log && new.is_none() {
-        let line = format!("Node {id} runs with this folder already. Nothing was changed.");
+        let line = format!(
+            "Node {id} is already running with the metadata log from this folder. Nothing was \
+             changed."
+        );
         return Ok(report::print_lines(|out| writeln!(out, "{line}")));
     }
     if is_in_use {
@@ -93,17 +96,18 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
     let reverted = new.zip(present.as_ref()).map(|(new, old)| new.reverts(old));
     if let Some(keys) = reverted.filter(|keys| !keys.is_empty()) {
         lines.push(format!(
-            "Warning: the old file had other values for {}. Check them.",
+            "Warning: the old server.properties had different values for {}. Check them.",
             list(keys)
         ));
     }
     if node.identity.is_none() && owner.is_some_and(|owner| owner.user == 0) && geteuid().is_root()
     {
-        lines
-            .push("The new files belong to root: give them to the user that runs the node.".into());
+        lines.push(
+            "The new files belong to root: chown them to the user that runs the node.".into(),
+        );
     }
     lines.push(format!(
-        "Start node {id} once all nodes have their folders."
+        "Start node {id} once `kraftd apply` has run on all nodes."
     ));
     Ok(report::print_lines(|out| {
         lines
@@ -121,7 +125,7 @@ impl<'a> Node<'a> {
         let name = path.display();
         let file =
             folder.file.as_ref().or(present).with_context(|| {
-                format!("{name} does not exist: name the node's server.properties")
+                format!("{name} does not exist: pass the node's server.properties")
             })?;
         let id = file.id()?;
         if let Some(other) = present
@@ -130,24 +134,24 @@ impl<'a> Node<'a> {
             .filter(|other| *other != id)
         {
             bail!(
-                "{name} is the file of node {other}, but the folder is for node {id}: name another \
-                 folder or path. If no node uses that file, move it away"
+                "{name} is the config of node {other}, but the folder is for node {id}: pass \
+                 another folder or server.properties. If no node uses that file, move it away"
             );
         }
 
         let dir = file.directories().into_iter().next().unwrap_or_default();
         if !dir.is_absolute() && !dir.exists() || dir.to_string_lossy().contains("${") {
             bail!(
-                "the directory {} of node {id} is unknown here: run this command in the node's \
-                 working directory, and with its variables",
+                "cannot resolve the log directory {} of node {id}: run this command in the node's \
+                 working directory, and with its environment variables",
                 dir.display()
             );
         }
         let is_own = |old: &NodeFile| old.is_broker() && old.directories() == file.directories();
         if file.is_broker() && !present.is_some_and(is_own) {
             bail!(
-                "{name} is not the present file of broker {id}, with the directory {}: name the \
-                 file with which that broker starts",
+                "{name} is not the current config of broker {id}, whose log directory is {}: pass \
+                 the server.properties that this broker starts with",
                 dir.display()
             );
         }
@@ -161,7 +165,9 @@ impl<'a> Node<'a> {
         let load = || Origin::Files(dir.clone()).load(None, &mut phase("Reading"));
         let past = dir.join(PARTITION_DIR).exists().then(load).transpose();
         let past = past.unwrap_or_else(|why| {
-            report::note(&format!("the present log cannot be compared: {why}"));
+            report::note(&format!(
+                "cannot read the node's current metadata log to compare it with the folder: {why}"
+            ));
             None
         });
         Ok(Self {
@@ -182,14 +188,17 @@ impl<'a> Node<'a> {
         if is_voter != self.file.is_controller() {
             let wanted = if is_voter { "add" } else { "remove" };
             bail!(
-                "the new voters are {}, and {name} is the file of node {id}: name another file, \
-                 or {wanted} the controller role in {ROLES}",
+                "the new voters are {}, and {name} is the config of node {id}: pass another \
+                 server.properties, or {wanted} the controller role in {ROLES}",
                 list(voters)
             );
         }
         if is_voter && folder.identity.node_id != Some(id) {
             let other = folder.path.display();
-            bail!("{other} is not the folder of voter {id}: name its own");
+            bail!(
+                "{other} is not the folder of voter {id}: pass the folder that was written for \
+                 this node"
+            );
         }
 
         let listed = Vec::from_iter(self.file.static_voters().into_keys());
@@ -224,8 +233,9 @@ impl<'a> Node<'a> {
         };
         if own.node_id != Some(id) || own.cluster_id != folder.identity.cluster_id {
             bail!(
-                "{dir} belongs to another node or cluster than node {id} of the folder: compare \
-                 both {META_PROPERTIES_FILE}, and give this node a directory of its own"
+                "{dir} belongs to another node or cluster: its {META_PROPERTIES_FILE} must have \
+                 node.id={id} and the folder's cluster.id. Compare the two files, and give this \
+                 node a directory of its own"
             );
         }
 
@@ -235,9 +245,9 @@ impl<'a> Node<'a> {
                 .is_none_or(|key| own.directory_id == Some(key.directory));
         if self.file.is_broker() && !is_named {
             bail!(
-                "broker {id} must keep the id of {dir}, but the new quorum knows it by another \
-                 one. Run `kraftd move` again, also with the directories of the brokers. After \
-                 `kraftd recover`, make a node that is no broker the voter"
+                "broker {id} must keep the directory id of {dir}, but the new voter set has a \
+                 different one for it. Run `kraftd move` again, and include the brokers' log \
+                 directories. With `kraftd recover`, choose a voter that is not a broker"
             );
         }
         Ok(())
@@ -277,18 +287,18 @@ impl<'a> Node<'a> {
             .and_then(|past| folder.lacks(&self.dir, past))
         {
             bail!(
-                "node {id} has {lost}, which the folder lacks. If this node works in the new \
-                 quorum already, do nothing. Otherwise stop all nodes, and run `kraftd move` or \
-                 `kraftd recover` again with a new copy of {}. --accept-loss gives up what the \
-                 folder lacks",
+                "node {id} has {lost}, which the folder lacks. If this node has already joined the \
+                 new quorum, do nothing. Otherwise stop all nodes, and run `kraftd move` or \
+                 `kraftd recover` again with a new copy of {}. To discard the metadata that the \
+                 folder lacks, add --accept-loss",
                 self.dir.display()
             );
         }
         if folder.run.is_behind {
             bail!(
-                "`kraftd recover` has found a newer copy than the source of this folder: run it \
-                 again with that copy as the source. --accept-loss gives up the changes that it \
-                 has listed"
+                "`kraftd recover` found a newer copy of the metadata than the source of this \
+                 folder: run it again with that copy as the source. To discard the changes that it \
+                 listed, add --accept-loss"
             );
         }
         if self.file.is_controller()
@@ -350,12 +360,15 @@ impl<'a> Node<'a> {
             0 => None,
             1 => Some(format!("The old log is in {places}.")),
             _ => Some(format!(
-                "The old log and what an interrupted run has left are in {places}."
+                "The old log and the leftovers of an interrupted run are in {places}."
             )),
         });
         lines.extend(replacement.file.map(|_| match kept.file {
-            Some(old) => format!("{name} is the new file. The old one is {}.", old.display()),
-            None => format!("{name} is the new file."),
+            Some(old) => format!(
+                "{name} has the new config. The old one is saved as {}.",
+                old.display()
+            ),
+            None => format!("{name} has the new config."),
         }));
         Ok(lines)
     }

@@ -42,7 +42,7 @@ pub(super) fn read(paths: &[PathBuf], may_run: bool) -> anyhow::Result<(Vec<Copy
         });
         newest = newest.max(Some((recency(&past), path)));
     }
-    let (_, source) = newest.context("name the directories of the stopped nodes")?;
+    let (_, source) = newest.context("pass the log directories of the stopped nodes")?;
     Ok((copies, source))
 }
 
@@ -51,7 +51,7 @@ fn owner(source: &Path, may_run: bool) -> anyhow::Result<ReplicaKey> {
     let root = Location::of(source).root.filter(|_| source.is_dir());
     let is_held = |root: &PathBuf| lock::is_held(root).unwrap_or(false);
     if !may_run && root.as_ref().is_some_and(is_held) {
-        bail!("{name} is in use: stop all nodes first; --dry-run works meanwhile");
+        bail!("{name} is in use: stop all nodes first; --dry-run works while they are running");
     }
 
     let identity =
@@ -63,7 +63,9 @@ fn owner(source: &Path, may_run: bool) -> anyhow::Result<ReplicaKey> {
             directory,
         })
     });
-    key.with_context(|| format!("{name} is no log directory with a valid {META_PROPERTIES_FILE}"))
+    key.with_context(|| {
+        format!("{name} is not a log directory with a valid {META_PROPERTIES_FILE}")
+    })
 }
 
 /// A committed record is on a majority of the voters, so the newest log of any majority has it.
@@ -78,22 +80,22 @@ pub(super) fn check_complete(
     }
     let voters = &plan.old.voters;
     if voters.is_empty() {
-        bail!("{source} does not name its voters");
+        bail!("the metadata in {source} does not list the voters");
     }
 
     for copy in copies {
         let name = copy.path.display();
         if copy.committed > Some(plan.kept.provenance.offset) {
             bail!(
-                "{source} lacks committed records of {name}, so the two have different histories: \
+                "{source} lacks committed records of {name}, so the two metadata logs conflict: \
                  compare them with `kraftd diff`"
             );
         }
         let is_broker = plan.kept.image.broker(copy.owner.id).is_some();
         if !is_broker && !voters.iter().any(|voter| voter.key.names(copy.owner)) {
             bail!(
-                "{name} is no voter in the quorum of {source}, which has the newest epoch: compare \
-                 them with `kraftd diff`, and leave the wrong one out"
+                "{name} does not belong to a voter in the quorum of {source}, which has the newest \
+                 epoch: compare them with `kraftd diff`, and leave the wrong one out"
             );
         }
     }
@@ -104,8 +106,8 @@ pub(super) fn check_complete(
     let missing = Vec::from_iter(missing.map(|voter| voter.key.id));
     if voters.len() - missing.len() < majority(voters.len()) {
         bail!(
-            "{source} may lack committed records of {} {}: also name the directories of all other \
-             voters. If those are lost, use `kraftd recover`",
+            "{source} may lack committed records of {} {}: also pass the log directories of all \
+             other voters. If those are lost, use `kraftd recover`",
             form(missing.len(), "voter", "voters"),
             list(missing)
         );
@@ -136,7 +138,8 @@ pub(super) fn check_stopped(plan: &Plan) -> anyhow::Result<()> {
     if !unknown.is_empty() {
         let ids = list(&unknown);
         report::note(&format!(
-            "make sure that these nodes have stopped; no port shows it: {ids}"
+            "cannot tell from their ports whether these nodes have stopped: {ids}. Make sure that \
+             they are down"
         ));
     }
     // No refusal: the operator may have killed a node.
@@ -144,8 +147,8 @@ pub(super) fn check_stopped(plan: &Plan) -> anyhow::Result<()> {
     let active = Vec::from_iter(active.map(|node| node.id));
     if !active.is_empty() {
         report::note(&format!(
-            "warning: the newest copy ends at {}, and shows no stop of {} {}. If you copied the \
-             directories before the nodes stopped, copy them again, and repeat this command",
+            "warning: the newest copy ends at {}, and records no shutdown of {} {}. If you copied \
+             the directories before the nodes stopped, copy them again, and repeat this command",
             iso_time(plan.kept.provenance.time),
             form(active.len(), "broker", "brokers"),
             list(&active)

@@ -41,8 +41,8 @@ impl<'a> Folder<'a> {
         let identity = MetaProperties::read(&path.join(META_PROPERTIES_FILE))?;
         let (Some(identity), Some(run)) = (identity, Run::read(&path.join(PARTITION_DIR))?) else {
             bail!(
-                "{name} is no complete folder from `kraftd move` or `kraftd recover` of this \
-                 release: name the folder of this node, such as NEW_DIR/node-11"
+                "{name} is not a complete folder written by `kraftd move` or `kraftd recover` of \
+                 this release: pass the folder of this node, such as NEW_DIR/node-11"
             );
         };
         verified::check(path, phase).with_context(|| name.to_string())?;
@@ -50,7 +50,7 @@ impl<'a> Folder<'a> {
         let origin = Origin::Files(path.into());
         let past = origin.load(None, &mut phase("Reading"))?;
         if !is_unused(&past, run) {
-            bail!("a node has run on {name}: name the folder as it was written");
+            bail!("a node has run on {name} and changed it: pass an unmodified copy of the folder");
         }
         let file = path.join(NODE_FILE);
         let file = file.exists().then(|| NodeFile::read(&file)).transpose()?;

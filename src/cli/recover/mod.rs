@@ -29,8 +29,8 @@ pub(super) struct RecoverArgs {
     #[arg(value_name = "SOURCE")]
     #[arg(value_parser = path::parser())]
     source: PathBuf,
-    /// A new or empty directory. It becomes the log directory of a single voter; several voters get
-    /// NEW_DIR/node-ID each.
+    /// A new or empty directory. It becomes the log directory of a single voter; with several
+    /// voters, each gets NEW_DIR/node-ID.
     #[arg(long, value_name = "NEW_DIR")]
     #[arg(value_parser = path::parser())]
     to: PathBuf,

@@ -29,13 +29,16 @@ pub(super) fn read(paths: &[PathBuf]) -> anyhow::Result<Files> {
     for path in paths {
         if path.is_dir() {
             let name = path.display();
-            bail!("{name} is a directory: name the directories before --config");
+            bail!(
+                "{name} is a directory, but --config takes files: pass the log directories before \
+                 --config"
+            );
         }
         let file = NodeFile::read(path)?;
         let id = file.id()?;
         if let Some(other) = files.insert(id, file).filter(|other| other.path != *path) {
             let (first, second) = (other.path.display(), path.display());
-            bail!("{first} and {second} are both files of node {id}");
+            bail!("{first} and {second} both have node.id={id}");
         }
     }
     Ok(files)
@@ -89,24 +92,27 @@ impl<'a> NewFiles<'a> {
         let mut missing = Vec::from_iter(image.brokers().keys().copied());
         missing.retain(|id| !old.get(id).is_some_and(NodeFile::is_broker));
         if let Some(id) = missing.iter().find(|id| is_voter(**id)) {
-            bail!("voter {id} is a broker: also name its file with --config");
+            bail!("voter {id} is a broker: also pass its server.properties with --config");
         }
         let was_voter = |id: &NodeId| plan.old.voters.iter().any(|voter| voter.key.id == *id);
         if !old
             .iter()
             .any(|(id, file)| file.is_controller() && was_voter(id))
         {
-            bail!("no file is that of an old voter: name the present files with --config");
+            bail!(
+                "no file in --config belongs to an old voter: pass the current server.properties \
+                 of all nodes"
+            );
         }
         let new = Self::derive(old, &plan.new, overrides)?;
         for node in new.nodes.iter().filter(|node| node.file.is_controller()) {
             runtime::check_authorizer(image, node.file.get(AUTHORIZER).is_some())
-                .map_err(|why| anyhow!("node {}: {why:#}. --override sets a key", node.id))?;
+                .map_err(|why| anyhow!("node {}: {why:#}. Use --override", node.id))?;
         }
         if !missing.is_empty() {
             report::note(&format!(
-                "warning: --config lacks the files of these brokers, so they get no folder: {}. \
-                 If they still exist, repeat this command with their files",
+                "warning: --config lacks the server.properties of these brokers, so they get no \
+                 folder: {}. If they still exist, repeat this command with their files",
                 list(missing)
             ));
         }
@@ -208,7 +214,7 @@ impl<'a> NewFiles<'a> {
             match node.dropped() {
                 keys if !node.file.is_broker() => unread.extend(keys),
                 keys if keys.is_empty() => {}
-                keys => writeln!(out, "  without {}", OneLine(&list(keys)))?,
+                keys => writeln!(out, "  omitted configs: {}", OneLine(&list(keys)))?,
             }
             for finding in &self.findings[&node.id] {
                 let kind = if finding.refuses() {
@@ -219,21 +225,26 @@ impl<'a> NewFiles<'a> {
                 writeln!(out, "  {kind}: {}", OneLine(&finding.to_string()))?;
             }
             if node.file.is_broker() && node.file.is_controller() {
-                writeln!(out, "  This is a combined node, which only Java can run.")?;
+                writeln!(
+                    out,
+                    "  This is a combined node, which needs Apache Kafka: kraftd cannot run a \
+                     broker."
+                )?;
             }
         }
         if !unread.is_empty() {
             let keys = OneLine(&list(unread)).to_string();
             writeln!(
                 out,
-                "\nThe controllers inherit all other keys, except: {keys}"
+                "\nThe controllers inherit all other configs, except: {keys}"
             )?;
         }
         let differences = moved::differences(self.old);
         if !differences.is_empty() {
             writeln!(
                 out,
-                "\nThe old voters differ. A new voter has the value of the file named above:"
+                "\nThese configs differ between the old voters. Each new voter takes the value \
+                 from its source file above:"
             )?;
         }
         differences
@@ -252,19 +263,20 @@ impl<'a> NewFiles<'a> {
         let has_warnings = self.findings.values().any(|all| !all.is_empty());
         if !failing.is_empty() {
             format!(
-                "It is unknown whether these nodes can start: {}. Each needs its key stores and \
-                 other files. Run --dry-run on its machine, as its user and with its KAFKA_OPTS.",
+                "It is unknown whether these nodes can start: {}. Each needs its keystores and the \
+                 other files that its config refers to. Run --dry-run on each node's machine, as \
+                 its user and with its KAFKA_OPTS.",
                 list(failing)
             )
         } else if !missing.is_empty() {
             format!(
-                "--config lacks the files of these voters: {}.",
+                "--config lacks the server.properties of these voters: {}.",
                 list(missing)
             )
         } else if has_warnings {
-            "The new files have no errors on this machine, but read the warnings.".to_owned()
+            "The new configs have no errors on this machine, but read the warnings.".to_owned()
         } else {
-            "The new files pass all checks on this machine.".to_owned()
+            "The new configs pass all checks on this machine.".to_owned()
         }
     }
 }
@@ -272,8 +284,8 @@ impl<'a> NewFiles<'a> {
 fn refusal(node: &Derived<'_>, errors: &[Finding]) -> anyhow::Error {
     let lines = String::from_iter(errors.iter().map(|finding| format!("\n  {finding}")));
     anyhow!(
-        "node {} could not start with the file derived from {}. Change the copy of that file, or \
-         change only the voter's with --override KEY=VALUE or --unset KEY:{lines}",
+        "node {} could not start with the config derived from {}. Edit the copy that you passed, \
+         or change only the voter's config with --override KEY=VALUE or --unset KEY:{lines}",
         node.id,
         node.base.path.display()
     )

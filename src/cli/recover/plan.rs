@@ -67,7 +67,7 @@ pub(super) fn prepare(args: &Request<'_>) -> anyhow::Result<Plan> {
     let is_held = |root: &PathBuf| lock::is_held(root).unwrap_or(false);
     if !args.is_dry_run && root.as_ref().is_some_and(is_held) {
         bail!(
-            "{} is in use: stop its process first; --dry-run works meanwhile",
+            "{} is in use: stop its process first; --dry-run works while it is running",
             name.display()
         );
     }
@@ -104,8 +104,8 @@ pub(super) fn prepare(args: &Request<'_>) -> anyhow::Result<Plan> {
     let limited = now.limited_by(written);
     if limited < now {
         kept.notes.push(format!(
-            "the clock is more than a year after the newest record, so the numbers skip only to \
-             those of {}",
+            "the clock is more than a year after the newest record, so the new log's offset and \
+             epoch jump ahead only as far as they would at {}",
             iso_time(limited)
         ));
     }
@@ -163,7 +163,7 @@ fn newest(paths: &[PathBuf], cluster_id: &str) -> anyhow::Result<Option<(PathBuf
 fn check_cluster(path: &Path, past: &Past, id: &str) -> anyhow::Result<()> {
     match &past.cluster {
         Some(other) if other != id => {
-            bail!("{} is of cluster {other}, not of {id}", path.display())
+            bail!("{} belongs to cluster {other}, not to {id}", path.display())
         }
         _ => Ok(()),
     }

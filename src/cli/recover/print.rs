@@ -79,8 +79,8 @@ impl Plan {
             "\nEvery change after offset {} ({}) is lost.\n\
              Brokers discard the data of topics and replicas that were added later, and a leader\n\
              that was replaced later can lead again, without the newer messages.\n\
-             Stop all brokers first: a broker that still runs DELETES the newer topics. Only a\n\
-             stopped one keeps their folders as *-stray.",
+             Stop all brokers first: a running broker DELETES the newer topics. Only a\n\
+             stopped one keeps their partition directories as *-stray.",
             at.offset,
             iso_time(at.time)
         )?;
@@ -96,7 +96,7 @@ impl Plan {
             None if self.other.is_some() => writeln!(out, "No compared copy has later changes."),
             None => writeln!(
                 out,
-                "To list such changes, name the log directory of a broker with --compare."
+                "To list such changes, pass the log directory of a broker with --compare."
             ),
         }
     }
@@ -167,8 +167,9 @@ impl Plan {
             on(
                 &(&new - &old) - &brokers,
                 &format!(
-                    "write a file with process.roles=controller. Carry over these settings of an \
-                     old voter, or they fall back to their defaults: {CARRIED_OVER}."
+                    "write a server.properties with process.roles=controller. Carry over these \
+                     configs from an old voter, or they fall back to their defaults: \
+                     {CARRIED_OVER}."
                 ),
             ),
             on(
@@ -181,11 +182,12 @@ impl Plan {
                  advertised.listeners.",
             ),
             Some(format!(
-                "In the files of all nodes, list only the new voters in {key}."
+                "In the server.properties of all nodes, list only the new voters in {key}."
             )),
             on(
                 new,
-                "run `kraftd apply DIRECTORY FILE` with the node's new directory and its file.",
+                "run `kraftd apply DIRECTORY FILE` with the node's new directory and its \
+                 server.properties.",
             ),
             on(
                 former,
@@ -199,9 +201,9 @@ impl Plan {
 
 /// What a controller's file most often lacks.
 const CARRIED_OVER: &str = "authorizer.class.name, super.users, allow.everyone.if.no.acl.found, \
-    the security of the controller listener, delegation.token.secret.key, num.partitions, \
+    the security configs of the controller listener, delegation.token.secret.key, num.partitions, \
     default.replication.factor, min.insync.replicas, delete.topic.enable, \
-    unclean.leader.election.enable, and the other keys in docs/keys.md";
+    unclean.leader.election.enable, and the other configs in docs/keys.md";
 
 pub(super) const START: &str = "Start the voters, then the other brokers.";
 

@@ -28,24 +28,25 @@ pub(in crate::cli) struct MoveArgs {
     #[arg(value_name = "DIR", value_parser = path::parser())]
     #[arg(required_unless_present_all = ["config", "dry_run"])]
     sources: Vec<PathBuf>,
-    /// The present server.properties of all nodes. The command derives the new ones from them.
+    /// The current server.properties of all nodes. The command derives the new ones from them.
     #[arg(long, value_name = "FILE", num_args = 1.., value_parser = path::parser())]
     #[arg(conflicts_with = "listener")]
     config: Vec<PathBuf>,
-    /// A setting for the files of all new voters, or with ID: for one; may be repeated.
+    /// Set a config for all new voters, or with ID: for one; may be repeated.
     #[arg(long = "override", value_name = "[ID:]KEY=VALUE", requires = "config")]
     overrides: Vec<Override>,
-    /// A key to remove from the files of all new voters, or with ID: of one; may be repeated.
+    /// Remove a config from all new voters, or with ID: from one; may be repeated.
     #[arg(long, value_name = "[ID:]KEY", requires = "config", value_parser = Override::unset)]
     unset: Vec<Override>,
     /// A new or empty directory, in which each node gets NEW_DIR/node-ID. Without --config, only
-    /// voters get a folder, and NEW_DIR itself is that of a single voter.
+    /// voters get a folder, and a single voter gets NEW_DIR itself.
     #[arg(long, value_name = "NEW_DIR", value_parser = path::parser())]
     #[arg(required_unless_present = "dry_run")]
     to: Option<PathBuf>,
     #[command(flatten)]
     voters: VoterArgs,
-    /// Check everything and write nothing. The nodes may still run. With --config, DIR is optional.
+    /// Check everything and write nothing. The nodes may be running. With --config, DIR is
+    /// optional.
     #[arg(long)]
     dry_run: bool,
 }
@@ -119,8 +120,8 @@ fn keep_directory_ids(plan: &mut Plan, copies: &[Copy<'_>], files: &Files) -> an
     }
 
     let problem = format!(
-        "a dynamic quorum needs the directory id of each broker that becomes a voter: also name \
-         the directories of these brokers: {}",
+        "a dynamic quorum needs the directory id of each broker that becomes a voter: also pass \
+         the log directories of these brokers: {}",
         list(&missing)
     );
     // Without the files, it is unknown whether these nodes stay brokers.
@@ -167,7 +168,7 @@ fn print(
         print_steps(plan.steps_by_hand(), out)?;
         return writeln!(
             out,
-            "With --config, this command writes the new files of all nodes."
+            "With --config, this command also writes the new server.properties of all nodes."
         );
     };
     let folders = new.ids().into_iter().map(|id| plan.directory(id));

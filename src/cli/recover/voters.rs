@@ -23,7 +23,8 @@ pub(super) struct VoterArgs {
     /// The new address of a voter; may be repeated.
     #[arg(long, value_name = "ID=HOST:PORT", value_parser = parse_endpoint)]
     set_endpoint: Vec<Entry>,
-    /// The first of controller.listener.names, if it changes or the voters have several.
+    /// The first name in controller.listener.names, if it changes or the voters have several
+    /// listeners.
     #[arg(long, value_name = "NAME")]
     pub(super) listener: Option<String>,
 }
@@ -89,7 +90,7 @@ impl VoterArgs {
             entries.extend(old.voters.iter().map(|voter| (voter.key.id, None)));
         }
         if entries.is_empty() {
-            bail!("the source does not name its voters: pass --voters");
+            bail!("the source's metadata does not list the voters: pass --voters");
         }
         for (id, address) in &self.set_endpoint {
             match entries.insert(*id, address.clone()) {
@@ -108,8 +109,8 @@ impl VoterArgs {
             Some(name) => Ok(name.to_uppercase()),
             None if names.len() <= 1 => Ok(names.pop_first().unwrap_or_default()),
             None => bail!(
-                "the voters have several listeners: pass the first of controller.listener.names \
-                 with --listener"
+                "the voters have several listeners: pass the first name in \
+                 controller.listener.names with --listener"
             ),
         }
     }

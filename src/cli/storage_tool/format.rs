@@ -109,8 +109,9 @@ fn other_port(plan: &Plan, config: &Config) -> Option<String> {
 
 /// A level that an older release supports suggests that its controller can use the directory.
 fn older_java(plan: &Plan) -> Option<String> {
-    let text = "a Java controller older than Kafka 4.4 would miss the levels and users of this \
-                directory. Format for such a controller with its own kafka-storage.sh.";
+    let text = "a Java controller older than Kafka 4.4 would not read the initial feature levels \
+                and SCRAM users from this directory. For such a controller, format with the \
+                kafka-storage.sh of its own release.";
     (plan.levels.metadata_version <= LAST_WITH_BOOTSTRAP_FILE).then(|| text.to_owned())
 }
 
@@ -132,7 +133,8 @@ fn warn_of_unapplied(args: &FormatArgs, config: &Config) {
     let names = list(given.map(|(name, _)| name));
     if !names.is_empty() {
         report::complain(&format!(
-            "Not applied: {names}. {} keeps its users, features and voters.",
+            "Not applied: {names}. {} is already formatted, and keeps its SCRAM users, features \
+             and voters.",
             config.metadata_log_dir.display()
         ));
     }

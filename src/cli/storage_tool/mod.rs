@@ -51,13 +51,13 @@ pub(super) struct FormatArgs {
 #[derive(Debug, Args)]
 #[group(multiple = false)]
 struct QuorumArgs {
-    /// This controller is the only voter.
+    /// Start a dynamic quorum with this controller as the only voter.
     #[arg(short = 's', long)]
     standalone: bool,
-    /// This node joins a quorum later.
+    /// This node joins a dynamic quorum later.
     #[arg(short = 'N', long)]
     no_initial_controllers: bool,
-    /// All voters, as ID@HOST:PORT:DIRECTORY_ID separated by commas.
+    /// The initial voters, as ID@HOST:PORT:DIRECTORY_ID separated by commas.
     #[arg(short = 'I', long, value_name = "VOTERS")]
     initial_controllers: Option<String>,
 }

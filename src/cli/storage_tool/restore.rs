@@ -30,8 +30,8 @@ pub(super) fn find_log(dir: &Path, args: &FormatArgs) -> Result<Option<Source>> 
         presence::check_unformatted(dir, Some(&args.cluster_id))?;
     } else {
         report::complain(&format!(
-            "Warning: no file in {} names its cluster. Start this node only if its metadata is \
-             that of cluster {}.",
+            "Warning: no file in {} records a cluster id. Start this node only if this metadata \
+             log belongs to cluster {}.",
             partition.display(),
             args.cluster_id
         ));

@@ -111,7 +111,7 @@ pub(super) fn standalone(config: &Config, directory: Uuid) -> anyhow::Result<Vot
     let endpoint = config
         .advertised_listeners
         .first()
-        .context("controller.listener.names names no listener of this node.")?;
+        .context("None of this node's listeners is in controller.listener.names.")?;
     let host = endpoint
         .host
         .as_deref()

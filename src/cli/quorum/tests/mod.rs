@@ -239,7 +239,7 @@ fn voters_that_miss_each_other_are_not_behind_a_port_forward() {
         through(1, 6_000),
         ["no-leader", "unreachable", "unreachable"],
     );
-    one.shows(&checks, "do not reach voter 1 at host1:9093, voter 2 at");
+    one.shows(&checks, "cannot reach voter 1 at host1:9093, voter 2 at");
     one.shows(&checks, "host2:9093).\n");
     through(3, 100).shows(&["no-leader"], "normal behind a port-forward");
 }
@@ -332,14 +332,14 @@ fn recovering_view() -> LocalStatus {
 fn voter_that_recovers_or_waits_for_its_disk_is_named() {
     let mut survey = Survey::healthy();
     survey.view(1).own = Some(recovering_view());
-    survey.shows(&["recovering"], "Node 1 recovers");
+    survey.shows(&["recovering"], "Node 1 is recovering");
     for (ms, check, text) in [
         (
             Some(7_000),
             "slow-disk",
             "The disk of node 1 has completed no write for 7 s.",
         ),
-        (None, "recovering", "Node 1 recovers"),
+        (None, "recovering", "Node 1 is recovering"),
     ] {
         survey.view(1).own.as_mut().unwrap().disk_overdue_ms = ms;
         survey.shows(&[check], text);
@@ -357,7 +357,7 @@ fn voter_that_recovers_or_waits_for_its_disk_is_named() {
     stalled.shows(&kinds, "cannot commit without");
     survey.stop(0);
     let kinds = ["no-leader", "unreachable", "recovering"];
-    survey.shows(&kinds, "Too few voters are intact");
+    survey.shows(&kinds, "Too few voters have an intact log");
     if let Some(own) = &mut survey.view(1).own {
         (own.key, own.is_recovering) = (key(1, 8), false);
     }
@@ -387,10 +387,10 @@ fn voter_with_another_history_counts_as_stopped_until_the_choice() {
     };
     survey.view(1).own = Some(view(None, HaltScope::Voter));
     let kinds = ["no-leader", "unreachable", "two-histories"];
-    survey.shows(&kinds, "another history does not vote");
+    survey.shows(&kinds, "conflicting metadata log does not vote");
     survey.view(1).own = Some(view(Some(NodeId(2)), HaltScope::Quorum));
     let kinds = ["no-leader", "unreachable", "recovering"];
-    survey.shows(&kinds, "Too few voters are intact");
+    survey.shows(&kinds, "Too few voters have an intact log");
 }
 
 #[test]
@@ -427,7 +427,7 @@ fn ghost_gets_the_remedy_of_its_metadata_version() {
         "kafka-cluster.sh unregister-controller",
     );
     survey.view(0).replication = None;
-    survey.shows(&["no-leader", "ghost-registration"], "Look again once");
+    survey.shows(&["no-leader", "ghost-registration"], "Check again once");
 }
 
 #[test]
@@ -452,10 +452,15 @@ fn json_keys_are_documented() {
         NOW,
     );
     let rows = ["controllers", "observers", "findings"].map(|key| &report[key][0]);
-    let page = include_str!("../../../../docs/quorum.md");
+    let mut sections = crate::cli::help::JSON.split("\n\n");
+    let help = sections.find(|section| section.starts_with("kraftd quorum --json"));
+    let words = Vec::from_iter(
+        help.unwrap()
+            .split(|letter: char| !letter.is_alphanumeric()),
+    );
     for object in rows.into_iter().chain([&report]) {
         for key in object.as_object().unwrap().keys() {
-            assert!(page.contains(&format!("`{key}`")), "{key}");
+            assert!(words.contains(&key.as_str()), "{key}");
         }
     }
 }
@@ -518,9 +523,10 @@ fn other_topics_count_only_at_one_offset() {
         }
         survey.shows(
             checks,
-            checks
-                .first()
-                .map_or("No problems", |_| "Voter 2 has other topics"),
+            checks.first().map_or(
+                "No problems",
+                |_| "Voter 2 and node 0 have different topics",
+            ),
         );
     }
 }
@@ -534,7 +540,7 @@ fn voters_of_other_clusters_are_not_told_to_start() {
     }
     survey.shows(
         &["no-leader", "unreachable", "unreachable"],
-        "Enough processes run",
+        "Enough processes are running",
     );
 }
 
