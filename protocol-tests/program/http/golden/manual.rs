@@ -91,25 +91,138 @@ fn manual_has_each_check() {
     let (problems, advice) = (table(false), table(true));
     let page = format!(
         "# Checks\n\nThese are the checks of [`kraftd status`](status.md) and \
-         [`kraftd quorum`](quorum.md).\n\n## Problems\n\n{problems}\n## Advice\n\n{advice}"
+         [`kraftd quorum`](status.md#the-quorum).\n\n## Problems\n\n{problems}\n## Advice\n\n{advice}"
     );
     assert_page("docs/checks.md", &page);
 }
 
+/// Options that several commands have, and that the manual prints only once.
+struct SharedOptions {
+    title: &'static str,
+    /// The command from whose help the descriptions come.
+    command: &'static str,
+    /// A command links to the section if it has the first of these.
+    flags: &'static [&'static str],
+    /// The start of a paragraph of the help that belongs to these options.
+    note: Option<&'static str>,
+}
+
+const SHARED_OPTIONS: [SharedOptions; 2] = [
+    SharedOptions {
+        title: "Connection options",
+        command: "status",
+        flags: &[
+            "--bootstrap-controller",
+            "--bootstrap-server",
+            "--command-config",
+            "--broker-config",
+            "--profile",
+            "--cluster-id",
+        ],
+        note: Some("Connection options can also"),
+    },
+    SharedOptions {
+        title: "Controller options",
+        command: "start",
+        flags: &[
+            "--accept-lost-vote",
+            "--accept-lost-log",
+            "--restored",
+            "--keep-history",
+            "--override",
+            "--http",
+            "--log-level",
+            "--log-format",
+        ],
+        note: None,
+    },
+];
+
+const OPTIONS_HEADING: &str = "Options:\n";
+
+fn help(words: &[&str]) -> String {
+    let ended = output(&[&["help"], words].concat());
+    let lines = ended.assert(0, "").out.lines().map(str::trim_end);
+    Vec::from_iter(lines).join("\n")
+}
+
+/// The help of a command in paragraphs, without `--help`. Each option starts a paragraph, and the
+/// heading of the options is one by itself.
+fn help_paragraphs(command: &str) -> Vec<String> {
+    let text = help(&[command]).replace(OPTIONS_HEADING, "Options:\n\n");
+    let paragraphs = text.split("\n\n").map(str::to_owned);
+    paragraphs
+        .filter(|paragraph| !paragraph.starts_with("  -h, --help"))
+        .collect()
+}
+
+impl SharedOptions {
+    /// The description of each flag, in the order of `flags`, and then the note.
+    fn paragraphs(&self) -> Vec<String> {
+        let all = help_paragraphs(self.command);
+        let starts = self.flags.iter().copied().chain(self.note);
+        let find = |start| {
+            let mut paragraphs = all.iter();
+            let found = paragraphs.find(|paragraph| paragraph.trim_start().starts_with(start));
+            found.expect(start).clone()
+        };
+        starts.map(find).collect()
+    }
+
+    /// Removes these options from the help of a command, and returns the link that replaces them.
+    /// An option with another description stays.
+    fn replace_in(&self, help: &mut Vec<String>, shared: &[String]) -> Option<String> {
+        if !help.contains(&shared[0]) {
+            return None;
+        }
+
+        let title = self.title.to_lowercase();
+        let mut link = format!("[{title}](#{})", title.replace(' ', "-"));
+        for (flag, paragraph) in self.flags.iter().zip(shared) {
+            if !help.contains(paragraph) {
+                link += &format!(", but not `{flag}`");
+            }
+        }
+
+        help.retain(|paragraph| !shared.contains(paragraph));
+        Some(link)
+    }
+}
+
+fn command_section(name: &str, shared: &[Vec<String>]) -> String {
+    let mut paragraphs = help_paragraphs(name);
+    let mut links = String::new();
+    for (options, shared) in SHARED_OPTIONS.iter().zip(shared) {
+        if let Some(link) = options.replace_in(&mut paragraphs, shared) {
+            links += &format!("\nAlso takes the {link}.\n");
+        }
+    }
+
+    // The heading goes if no option is left below it.
+    let text = paragraphs
+        .join("\n\n")
+        .replace("Options:\n\nExample:", "Example:")
+        .replace("Options:\n\n", OPTIONS_HEADING);
+    format!("\n## {name}\n\n```text\n{text}\n```\n{links}")
+}
+
 #[test]
 fn manual_has_the_help_of_each_command() {
-    let help = |words: &[&str]| {
-        let ended = output(&[&["help"], words].concat());
-        let lines = ended.assert(0, "").out.lines().map(str::trim_end);
-        Vec::from_iter(lines).join("\n")
-    };
     let overview = help(&[]);
     let rows = overview.lines().filter_map(|line| line.strip_prefix("  "));
     let names = rows.filter_map(|row| row.split(' ').next().filter(|name| !name.is_empty()));
     let mut page = format!("# Commands\n\n```text\n{overview}\n```\n");
-    for name in names.filter(|name| *name != "help").chain(["json"]) {
-        page += &format!("\n## {name}\n\n```text\n{}\n```\n", help(&[name]));
+
+    let shared = SHARED_OPTIONS.each_ref().map(SharedOptions::paragraphs);
+    for (options, paragraphs) in SHARED_OPTIONS.iter().zip(&shared) {
+        let (title, text) = (options.title, paragraphs.join("\n\n"));
+        page += &format!("\n## {title}\n\n```text\n{text}\n```\n");
     }
+    for name in names.filter(|name| *name != "help") {
+        page += &command_section(name, &shared);
+    }
+    page += &format!("\n## json\n\n```text\n{}\n```\n", help(&["json"]));
+
     assert_page("docs/commands.md", &page);
 }
 
