@@ -91,7 +91,8 @@ fn manual_has_each_check() {
     let (problems, advice) = (table(false), table(true));
     let page = format!(
         "# Checks\n\nThese are the checks of [`kraftd status`](status.md) and \
-         [`kraftd quorum`](status.md#the-quorum).\n\n## Problems\n\n{problems}\n## Advice\n\n{advice}"
+         [`kraftd quorum`](status.md#the-quorum).\n\n## Problems\n\n{problems}\n\
+         ## Advice\n\n{advice}"
     );
     assert_page("docs/checks.md", &page);
 }
