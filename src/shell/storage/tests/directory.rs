@@ -91,7 +91,7 @@ fn file_instead_of_directory_is_refused_with_its_key() {
     other.metadata_log_dir.clone_from(&file);
     let fault = open(&other, |_| ()).expect_err("must be refused");
     assert!(
-        fault.sentence.starts_with("metadata.log.dir names "),
+        fault.sentence.starts_with("metadata.log.dir points to "),
         "{fault}"
     );
 }
