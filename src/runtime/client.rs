@@ -44,7 +44,7 @@ pub struct Client {
 pub enum ClientWarning {
     #[error("{0}")]
     Finding(Finding),
-    #[error("These client settings have no effect here: {}", .keys.join(", "))]
+    #[error("These client configs have no effect here: {}", .keys.join(", "))]
     Ignored { keys: Vec<String> },
 }
 
@@ -100,7 +100,8 @@ impl Client {
             let renewed = renewed.unwrap_or_else(|_| {
                 let ms = limit.as_millis();
                 anyhow::bail!(
-                    "sasl.oauthbearer.token.endpoint.url gave none within {ms} ms ({API_TIMEOUT})"
+                    "sasl.oauthbearer.token.endpoint.url returned no token within {ms} ms \
+                     ({API_TIMEOUT})"
                 )
             });
             renewed.map_err(|error| {

@@ -148,7 +148,8 @@ impl Reader {
                     if pause >= PAUSES.1 {
                         let why = read.err().unwrap_or_else(|| anyhow!("check the disk"));
                         tracing::warn!(
-                            "The changes from offset {before} on cannot be read yet: {why:#}"
+                            "The metadata changes from offset {before} on cannot be read yet: \
+                             {why:#}"
                         );
                     }
                 }
@@ -166,7 +167,7 @@ impl Reader {
         let thread = std::thread::Builder::new().name("kraftd-feed".to_owned());
         thread
             .spawn(move || runtime.block_on(run))
-            .context("Cannot start a thread for the changes")?;
+            .context("Cannot start a thread for the change feed")?;
         Ok(end)
     }
 
@@ -305,14 +306,14 @@ fn rebuild_recent(live: &Arc<Live>, stop: watch::Receiver<()>) -> anyhow::Result
         if start.offset < begin
             && let Err(why) = history::read(live.dir(), span, &mut sink, &mut |_, _| ())
         {
-            tracing::warn!("The changes before offset {begin} cannot be read: {why}");
+            tracing::warn!("The metadata changes before offset {begin} cannot be read: {why}");
         } else if stop.has_changed().is_ok() {
             live.recent().prepend(&older, begin);
         }
     };
     let thread = std::thread::Builder::new().name("kraftd-history".to_owned());
     let spawned = thread.spawn(rebuild).map(drop);
-    spawned.context("Cannot start a thread for the older changes")
+    spawned.context("Cannot start a thread to read older metadata changes")
 }
 
 /// Keeps the recent changes of `live` current. See [`Reader::spawn`].

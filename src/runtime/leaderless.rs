@@ -64,7 +64,7 @@ impl LeaderWatch {
             .take_if(|at| now.since(*at) >= WARN_MS)
             .is_some()
         {
-            tracing::info!("The disk of this node completes its writes again");
+            tracing::info!("The disk of this node is completing writes again");
         }
         if raft.is_leader() {
             self.since = None;

@@ -71,7 +71,7 @@ impl Write for LogFile {
         {
             let path = self.path.display();
             tracing::warn!(
-                "Cannot write {path}: {error}. Until it works again, only stderr has the log"
+                "Cannot write {path}: {error}. Until it works again, kraftd logs only to stderr"
             );
         }
         self.is_failing = result.is_err();

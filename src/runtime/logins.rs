@@ -83,7 +83,7 @@ pub(super) fn broker_client(file: &str) -> (Option<Client>, Vec<Finding>) {
         }
         Err(error) => {
             let refusal = Finding {
-                fix: "name a client's properties file".to_owned(),
+                fix: "set it to the path of a client config file".to_owned(),
                 ..about_file(Severity::Unsupported, error.to_string())
             };
             (None, vec![refusal])
@@ -146,10 +146,10 @@ mod tests {
             (
                 "kraftd.broker.client.listener=controller",
                 Some(LOGIN),
-                "of the controllers",
+                "is a controller listener",
             ),
             (LISTENER, None, "cannot be read"),
-            (LISTENER, Some(OWN), "file of a node"),
+            (LISTENER, Some(OWN), "a node's server.properties"),
             (LISTENER, Some("security.protocol=TLS"), "security.protocol"),
             (
                 LISTENER,

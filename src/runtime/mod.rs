@@ -286,8 +286,9 @@ fn halt_error(config: &Config, reason: &str, record: Option<Offset>) -> anyhow::
     let place = place::find(&dir.join(PARTITION_DIR), record);
     let place = place.map_or_else(String::new, |place| format!(" ({place})"));
     anyhow!(
-        "Stopped to prevent damage: {reason}{place}. If a newer release wrote it, start that one; \
-         else the log in {} is damaged or of another cluster. {RESTORE}",
+        "Stopped to prevent damage: {reason}{place}. If a newer release wrote the record, start \
+         that release. Otherwise the metadata log in {} is damaged or belongs to another cluster. \
+         {RESTORE}",
         dir.display()
     )
 }

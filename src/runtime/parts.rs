@@ -96,8 +96,8 @@ fn check_voters(config: &Config, opened: &Opened, voters: &[VoterNode]) -> anyho
              controller of a new cluster is formatted with --standalone."
         )),
         [only] if only.key.id == id && !only.key.names(own) => Err(anyhow!(
-            "The only voter in {dir} is node {id} with directory {}, but this is node {id} with \
-             directory {}: start it with the directory of the voter.",
+            "The only voter in {dir} is node {id} with directory id {}, but this is node {id} with \
+             directory id {}: start the node with the voter's log directory.",
             base64url(only.key.directory),
             base64url(directory)
         )),
@@ -113,8 +113,8 @@ fn check_voters(config: &Config, opened: &Opened, voters: &[VoterNode]) -> anyho
 pub fn check_authorizer(image: &Image, is_set: bool) -> anyhow::Result<()> {
     if !is_set && !image.acls().by_id().is_empty() {
         bail!(
-            "The metadata has ACLs, but the file of this voter does not set {AUTHORIZER}, so any \
-             user could delete topics. Set that key, super.users and \
+            "The metadata has ACLs, but server.properties of this voter does not set {AUTHORIZER}, \
+             so any user could delete topics. Set that config, super.users and \
              allow.everyone.if.no.acl.found as on the old controllers. To run without an \
              authorizer, set {AUTHORIZER} to an empty value"
         );
@@ -157,8 +157,8 @@ fn keep_recorded_hosts(config: &Config, opened: &Opened, endpoints: &mut [config
             && own_host::should_keep(host, &config.quorum.bootstrap_servers)
         {
             tracing::info!(
-                "Listener {name} advertises {host} from the voters record instead of {}; \
-                 advertised.listeners sets another host",
+                "Listener {name} advertises {host} from the voters record instead of {}; set \
+                 advertised.listeners to use another host",
                 own_host::canonical()
             );
             endpoint.host = Some(host.clone());
@@ -325,7 +325,8 @@ pub(super) fn log_start(config: &Config, opened: &Opened, parts: &Parts) {
     );
     if raft.kraft_version() > 0 && !config.quorum.voters.is_empty() {
         tracing::warn!(
-            "controller.quorum.voters is ignored: with {KRAFT_VERSION}={} the log has the voters",
+            "controller.quorum.voters is ignored: with {KRAFT_VERSION}={} the voters come from the \
+             metadata log",
             raft.kraft_version(),
         );
     }

@@ -173,7 +173,8 @@ impl Prober {
             Ok(_) => self.set(Reachability::Confirmed),
             Err(error) => {
                 self.self_test.failed();
-                let reason = format!("its test of {address} failed: {error}");
+                let reason =
+                    format!("its connection test to its own address {address} failed: {error}");
                 self.set(Reachability::Failed(reason));
             }
         }
@@ -203,7 +204,8 @@ fn reported(view: &LocalStatus, own: NodeId) -> Option<Reachability> {
     };
     (silent_ms > VOTER_UNREACHABLE_MS.cast_signed()).then(|| {
         Reachability::Failed(format!(
-            "the leader, node {}, cannot connect or log in to it; its log gives the reason",
+            "the leader, node {}, cannot connect or authenticate to it; the leader's log gives the \
+             reason",
             view.key.id
         ))
     })

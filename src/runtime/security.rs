@@ -153,7 +153,7 @@ impl Values {
         if let (Err(finding), false) = (&read, self.is_failing) {
             let reason = finding.to_string();
             let reason = OneLine(&reason);
-            tracing::warn!("Cannot read the certificates again, so the old ones stay: {reason}");
+            tracing::warn!("Cannot reload the certificates, so the old ones stay in use: {reason}");
         }
         self.is_failing = read.map(|values| self.provided = values).is_err();
     }

@@ -94,7 +94,7 @@ pub(super) async fn open(
         let _ = completions.send(Message::Event(Event::Disk(completion)));
     };
     let opened = thread.run(move || directory::open(&options, notify)).await;
-    opened.map_err(|_| anyhow!("Opening the directories panicked, which is a bug"))
+    opened.map_err(|_| anyhow!("Opening the log directories panicked, which is a bug"))
 }
 
 /// Stops the node and waits for its end.

@@ -65,7 +65,7 @@ fn is_restored(text: &str, written: Timestamp, now: Timestamp) -> anyhow::Result
         Ok(ms) if ms < written.0 => return Ok(false),
         Ok(ms) if ms <= now.0.saturating_add(AHEAD_MS_MAX) => return Ok(true),
         Ok(_) => "is in the future",
-        Err(_) => "is no time with a zone",
+        Err(_) => "is not a timestamp with a time zone",
     };
 
     let text = quote(text);
@@ -94,7 +94,8 @@ pub(super) fn check_damage_accepted(fault: StorageFault, dir: &Path) -> anyhow::
     match variable(ACCEPT_LOST_LOG) {
         Some(given) if given == value => Ok(()),
         _ => bail!(
-            "{sentence} The environment variable {ACCEPT_LOST_LOG}={value} replaces the option."
+            "{sentence} Instead of the option, you can set the environment variable \
+             {ACCEPT_LOST_LOG}={value}."
         ),
     }
 }
@@ -113,8 +114,8 @@ mod tests {
             // A wrong clock does not turn an old value into an obstacle.
             ("1970-01-01T02:00:00Z", 3, 0, "Ok(false)"),
             ("1970-01-01T04:00:00Z", 1, 3, "in the future"),
-            ("1970-01-01T02:00:00", 1, 3, "no time"),
-            ("true", 1, 3, "no time"),
+            ("1970-01-01T02:00:00", 1, 3, "not a timestamp"),
+            ("true", 1, 3, "not a timestamp"),
         ] {
             let found = is_restored(text, Timestamp(written * HOUR), Timestamp(now * HOUR));
             assert!(format!("{found:?}").contains(expected), "{text}: {found:?}");

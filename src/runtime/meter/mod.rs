@@ -157,7 +157,7 @@ impl Duty {
         if let Err(error) =
             runtime.and_then(|runtime| thread.spawn(move || runtime.block_on(self.run(live))))
         {
-            tracing::warn!("Full disks and slow brokers go unnoticed: {error}");
+            tracing::warn!("Cannot detect full disks and slow brokers: {error}");
         }
     }
 

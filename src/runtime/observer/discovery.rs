@@ -18,7 +18,7 @@ use super::{Observer, PAUSE};
 use crate::observer::clients::brokers;
 use crate::runtime::monitor::Monitor;
 
-const WAITING: &str = "It waits for the response of a broker";
+const WAITING: &str = "Waiting for a broker to respond";
 /// The longest pauses between two attempts: the controllers log each failed login.
 const PAUSE_MAX: Duration = Duration::from_secs(8);
 const STANDBY_PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -72,7 +72,7 @@ async fn describe(
     knows_id: bool,
 ) -> Result<Result<Cluster, (Obstacle, String)>, PeerError> {
     const DENIED: ErrorCode = ErrorCode::ClusterAuthorizationFailed;
-    const ALTER: &str = "ALTER on the cluster (--cluster-id replaces ALTER)";
+    const ALTER: &str = "ALTER on the cluster (with --cluster-id, ALTER is not needed)";
     let cluster = match connection.describe_cluster().await {
         Err(it) if it.fault == CallFault::Unsupported => Err(ErrorCode::UnsupportedVersion),
         outcome => outcome?,
@@ -90,16 +90,16 @@ async fn describe(
         };
         return Ok(Err((
             obstacle,
-            format!("the user lacks CLUSTER_ACTION {rest}"),
+            format!("the principal lacks CLUSTER_ACTION {rest}"),
         )));
     }
     Ok(cluster.map_err(|code| match code {
-        DENIED => (Obstacle::Denied, format!("the user lacks {ALTER}")),
+        DENIED => (Obstacle::Denied, format!("the principal lacks {ALTER}")),
         ErrorCode::UnsupportedVersion => (
             Obstacle::Unsupported,
             format!(
-                "DescribeCluster failed with {code} (it needs metadata.version 3.7; --cluster-id \
-                 replaces it)"
+                "DescribeCluster failed with {code} (it needs metadata.version 3.7; with \
+                 --cluster-id, the request is not needed)"
             ),
         ),
         _ => (
@@ -165,13 +165,13 @@ impl Observer {
             return std::future::pending().await;
         }
         let stored = home.identity()?.and_then(|identity| identity.cluster_id);
-        monitor.set_obstacle(Some("It waits for the response of a controller"));
+        monitor.set_obstacle(Some("Waiting for a controller to respond"));
         self.client.start().await?;
         let (id, controllers) = self
             .await_controller(home, stored.as_ref(), monitor, standby)
             .await?;
         if let Some(other) = self.cluster_id.as_ref().filter(|given| **given != id) {
-            bail!("The controllers are of cluster {id}, but --cluster-id is {other}");
+            bail!("The controllers belong to cluster {id}, but --cluster-id is {other}");
         }
         self.check_copy(stored.as_ref(), &id)?;
         let servers = &mut self.client.config.quorum.bootstrap_servers;
@@ -217,7 +217,7 @@ impl Observer {
             let is_closed = obstacle <= Obstacle::FetchDenied
                 && (obstacle != Obstacle::NoResponse || stored.is_none());
             if is_closed && attempts == 0 && standby.is_some() && self.needs_log() {
-                tracing::warn!("--follow and --rehearse wait for the metadata log: {why}");
+                tracing::warn!("--follow and --rehearse are waiting for the metadata log: {why}");
             }
             let standby = standby
                 .filter(|_| is_closed)
@@ -237,7 +237,7 @@ impl Observer {
                 (Obstacle::FetchDenied, _) => bail!(FailureKind::Denied.with(why)),
                 (Obstacle::Denied, None) => bail!(FailureKind::Hidden.with(why)),
                 (_, Some(id)) => {
-                    tracing::info!("{why}; continuing with the id {id}");
+                    tracing::info!("{why}; continuing with the cluster id {id}");
 
                     return Ok((id.clone(), home.controllers()));
                 }

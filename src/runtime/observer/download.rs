@@ -113,7 +113,7 @@ impl Leader {
         let first = self.fetch(Offset::ZERO, Epoch(0), 1).await?;
         let (start, end) = (first.log_start, Offset(first.high_watermark));
         if end <= Offset::ZERO || first.snapshot.is_some_and(|it| it.offset > end) {
-            return Err(failed("the leader does not know yet what is committed"));
+            return Err(failed("the leader does not know the high watermark yet"));
         }
         let (from, base) = match first.snapshot {
             None => (Offset::ZERO, None),
@@ -228,7 +228,7 @@ impl Leader {
         match self.call(request).await? {
             Response::Fetch(it) if it.error == RaftError::None => Ok(it),
             Response::Fetch(it) => Err(failed(format!("Fetch failed with {}", it.error.code()))),
-            _ => Err(failed("response of another API")),
+            _ => Err(failed("the response is for another API")),
         }
     }
 
@@ -251,7 +251,7 @@ impl Leader {
                 max_bytes: RESPONSE_BYTES,
             });
             let Response::FetchSnapshot(response) = self.call(request).await? else {
-                return Err(failed("response of another API"));
+                return Err(failed("the response is for another API"));
             };
             let slice = match (response.error.code(), response.slice) {
                 (ErrorCode::SnapshotNotFound, _) if position == 0 => return Ok(false),
@@ -287,7 +287,7 @@ impl Leader {
             .map_err(|it| failed(it.text))?
         {
             PeerAnswer::Raft(response) => Ok(response),
-            _ => Err(failed("response of another API")),
+            _ => Err(failed("the response is for another API")),
         }
     }
 }

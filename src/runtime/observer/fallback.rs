@@ -75,7 +75,7 @@ impl Observer {
         let dir = match started.and_then(|()| temporary_dir()) {
             Ok(dir) => dir,
             Err(why) => {
-                tracing::warn!("The brokers cannot replace the log: {why:#}");
+                tracing::warn!("Cannot fall back to the brokers for metadata: {why:#}");
                 return Ok(None);
             }
         };
@@ -107,7 +107,7 @@ impl Observer {
         let obstacle = Arc::clone(&fallback.obstacle);
         fallback
             .spawn()
-            .context("Cannot start a thread for the brokers")?;
+            .context("Cannot start a thread to query the brokers")?;
         Ok(Some(Standby {
             obstacle,
             _dir: dir,
@@ -162,13 +162,13 @@ impl Fallback {
             match ended {
                 Some(Ok(())) => {}
                 Some(Err(why)) => {
-                    tracing::warn!("The view from the brokers has ended: {why:#}");
+                    tracing::warn!("Stopped reading metadata from the brokers: {why:#}");
                     shown = None;
                     sleep(PAUSE_MAX).await;
                 }
                 None => {
                     shown = None;
-                    tracing::info!("The page and the metrics follow the log");
+                    tracing::info!("The status page and the metrics now use the metadata log");
                 }
             }
         }
@@ -189,15 +189,17 @@ impl Fallback {
         }
         if status.lacks_content() {
             return Some(
-                FailureKind::TooNew.with("The log has records that this release cannot read"),
+                FailureKind::TooNew
+                    .with("The metadata log has records that this release cannot read"),
             );
         }
         let is_cut_off =
             status.leader.is_none() && age_ms(status.leader_since, status.at) > LEADERLESS_MS;
         is_cut_off.then(|| {
             let why = missing_servers(&status).next();
-            FailureKind::Unreachable
-                .with(why.unwrap_or_else(|| "No leader sends the log".to_owned()))
+            FailureKind::Unreachable.with(
+                why.unwrap_or_else(|| "No quorum leader is sending the metadata log".to_owned()),
+            )
         })
     }
 
@@ -243,7 +245,7 @@ impl Fallback {
             live: Arc::clone(&live),
             settings: Arc::clone(&self.settings),
         }));
-        tracing::info!("The page and the metrics have only what the brokers tell");
+        tracing::info!("The status page and the metrics show only what the brokers report");
         if self.measures {
             Duty {
                 settings: self.login.clone(),
@@ -311,7 +313,7 @@ impl Fallback {
                 && began.get().elapsed() > Duration::from_millis(READING_MS_MAX)
             {
                 limits.outdate(format!(
-                    "No broker has answered within {}",
+                    "No broker has responded within {}",
                     duration(READING_MS_MAX)
                 ));
                 live.source().publish(source.clone(), None);

@@ -48,8 +48,9 @@ pub(super) fn forget_source(dir: &Path, follow: Option<&Follow>) -> anyhow::Resu
     }
     if follow.is_none_or(|it| it.after.is_none() && it.after_time.is_none()) {
         bail!(
-            "{shown} follows lines of --source that may never have been committed: pass --follow \
-             and --from with an earlier offset, or another --dir"
+            "{shown} has an offset from a run with --source, which may have printed changes that \
+             were never committed: pass --follow and --from with an earlier offset, or another \
+             --dir"
         );
     }
     fs::remove_file(&path).with_context(|| format!("Cannot delete {shown}"))

@@ -60,7 +60,7 @@ impl<'a> Home<'a> {
             Err(error) => return refuse(format!("cannot be read ({error})")),
         };
         if !is_empty && !real.join(MARKER_FILE).exists() {
-            return refuse("has files that no observer wrote".to_owned());
+            return refuse("has files that `kraftd observe` did not write".to_owned());
         }
         Ok(Self(dir))
     }

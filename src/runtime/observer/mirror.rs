@@ -68,13 +68,14 @@ fn cluster_of(source: &Location, given: Option<&str>) -> Result<String, Failure>
     let path = source.partition.display();
     match (found.and_then(|it| it.cluster_id), given) {
         (Some(id), Some(other)) if id != other => {
-            Err(FailureKind::Invalid.with(format!("{path} is of cluster {id}, not of {other}")))
+            Err(FailureKind::Invalid
+                .with(format!("{path} belongs to cluster {id}, not to {other}")))
         }
         (Some(id), _) => Ok(id),
         (None, Some(id)) => Ok(id.to_owned()),
         (None, None) => Err(FailureKind::Invalid.with(format!(
-            "No {META_PROPERTIES_FILE} names the cluster of {path}: pass the log directory that \
-             has this file, or --cluster-id"
+            "Found no {META_PROPERTIES_FILE} with the cluster id for {path}: pass the log \
+             directory that has this file, or --cluster-id"
         ))),
     }
 }
@@ -240,7 +241,7 @@ impl Mirror {
         if let Some(id) = newest.filter(|it| Some(*it) != self.failed_snapshot)
             && let Err(why) = self.add_snapshot(id, now)
         {
-            tracing::warn!("{why}; without snapshots, the copy only grows");
+            tracing::warn!("{why}; without snapshots, the local copy of the log keeps growing");
             self.failed_snapshot = newest;
         }
         self.survey.bytes = self.copy.bytes();

@@ -155,7 +155,9 @@ impl Observer {
             let config = &self.client.config;
             home.prepare(cluster_id, config.node_id, &config.quorum.bootstrap_servers)?;
             if (self.wants_history || self.copies_once) && home.is_empty() {
-                monitor.set_obstacle(Some("It looks for the leader and copies its log"));
+                monitor.set_obstacle(Some(
+                    "Looking for the quorum leader to copy its metadata log",
+                ));
                 let copied = tokio::select! {
                     () = shell.signals.stop.received() => return Ok(None),
                     copied = self.download(&home, cluster_id, self.copies_once) => copied,
@@ -169,7 +171,7 @@ impl Observer {
             }
             monitor.set_obstacle(None);
             let running = self.start(&home, &shell, live, monitor).await?;
-            monitor.set_obstacle(Some("It waits for a leader to send the metadata log"));
+            monitor.set_obstacle(Some("Waiting for a leader to send the metadata log"));
             match self
                 .supervise(running, &home, &mut shell, live, monitor)
                 .await?
@@ -415,7 +417,7 @@ async fn await_lines(printed: Option<oneshot::Receiver<()>>) -> anyhow::Result<(
     if let Some(printed) = printed.filter(|printed| !printed.is_terminated())
         && timeout(PRINT_TIMEOUT, printed).await.is_err()
     {
-        bail!("Stopped while stdout was blocked; the last line may be cut");
+        bail!("Stopped while stdout was blocked; the last line may be truncated");
     }
     Ok(())
 }

@@ -31,7 +31,7 @@ pub(super) fn spawn(
             if let Some(start) = running.as_ref().and_then(|it| it.log.passed_by(&published)) {
                 running = None;
                 tracing::warn!(
-                    "The log before offset {start} is deleted; the rehearsal begins anew"
+                    "The log before offset {start} was deleted; restarting the rehearsal"
                 );
             }
             let stepped = match &mut running {
@@ -51,7 +51,10 @@ pub(super) fn spawn(
                     tracing::warn!("kraftd would have decided differently at {lines}");
                 }
                 for offset in report.unexplained.drain(..) {
-                    tracing::warn!("No request explains the partition change at offset {offset}");
+                    tracing::warn!(
+                        "The rehearsal cannot tell which request caused the partition change at \
+                         offset {offset}"
+                    );
                 }
                 live.set_rehearsed(Some(report.counts));
             }

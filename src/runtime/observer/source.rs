@@ -62,7 +62,10 @@ fn has_log(path: &Path) -> anyhow::Result<bool> {
         return Ok(true);
     };
     if fault.path.extension().unwrap_or_default() == "checkpoint" {
-        bail!("{fault} Java lets no other user read its snapshots, so run as the user of the node");
+        bail!(
+            "{fault} Kafka's snapshots are readable only by their owner, so run kraftd as the same \
+             OS user as that node"
+        );
     }
     Err(fault.into())
 }
@@ -139,8 +142,8 @@ impl Observer {
                     return Ok(found);
                 }
                 Ok(None) => format!(
-                    "{} has no metadata log yet: start its node, or pass metadata.log.dir, or else \
-                     the first of log.dirs",
+                    "{} has no metadata log yet: start its node, or pass the node's \
+                     metadata.log.dir (by default the first of log.dirs)",
                     path.display()
                 ),
                 Err(error) if kubernetes::is_pod() => format!("{error:#}"),
@@ -244,7 +247,7 @@ impl Observer {
             }
             return super::await_lines(printed).await.map(|()| conflict);
         };
-        tracing::warn!("The source has replaced its records from offset {offset} on");
+        tracing::warn!("The metadata log of --source was rewritten from offset {offset} on");
         let Some((follow, printed)) = self.follow.clone().zip(printed) else {
             return Ok(conflict);
         };

@@ -76,12 +76,12 @@ impl Stall {
         let start = format!("No leader sent the metadata log for {} s", ms / 1_000);
         Some(match failed.is_empty() {
             true => format!(
-                "{start}: check the quorum with `kraftd quorum`, and that this user has \
+                "{start}: check the quorum with `kraftd quorum`, and that this principal has \
                  CLUSTER_ACTION on the cluster"
             ),
             false => format!(
-                "{start}. Cannot reach {}. Behind a port-forward, add one to the leader to \
-                 --bootstrap-controller; `kraftd quorum` names the leader",
+                "{start}. Cannot reach {}. If you use port forwarding, also forward the leader's \
+                 port and add it to --bootstrap-controller; `kraftd quorum` names the leader",
                 failed.join("; ")
             ),
         })
