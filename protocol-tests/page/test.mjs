@@ -179,7 +179,7 @@ test('three voters', async (t) => {
       readyz: async () => names((await own.get('readyz')).reason),
       log: () => own.log.match(/No leader.*/g)?.some(names),
     }).map(([name, check]) => timed(t, `${name} names both`, () => until(check))));
-    await sees('#verdict.critical', 'do not answer');
+    await sees('#verdict.critical', 'do not respond');
     await inspect(page, 'no-quorum');
     await page.click('[data-copy]');
     const [, ...args] = (await page.evaluate(() => String(getSelection()))).trim().split(' ');
@@ -249,7 +249,7 @@ test('three voters', async (t) => {
     await page.mouse.down();
     await page.mouse.move(x + width / 2, plot.y + 9, { steps: 3 });
     await page.mouse.up();
-    await sees('.limits', 'more trouble before this period');
+    await sees('.limits', 'more problems before this period');
     await page.click('.offline >> text=peak');
     await sees('tr:has(.missing)', 'scratch-0');
     await page.click('text=Back to now');

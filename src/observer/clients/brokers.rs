@@ -53,7 +53,7 @@ pub(crate) struct Brokers {
 enum UnusableBroker {
     #[error("is a controller: pass it with --bootstrap-controller")]
     Controller,
-    #[error("does not list the brokers: {0}")]
+    #[error("refuses to list the brokers: {0}")]
     Refused(ErrorCode),
     #[error("belongs to a cluster that uses ZooKeeper, not KRaft")]
     ZooKeeper,
@@ -137,7 +137,7 @@ async fn query_at(
             "cannot read {MIN_ISR} and the other static configs of broker {id}: {why}"
         )),
         (_, Some((least, most))) if least != most => Some(format!(
-            "the brokers have {MIN_ISR} from {least} to {most}; using {most}"
+            "{MIN_ISR} differs between the brokers, from {least} to {most}; using {most}"
         )),
         _ => None,
     };
@@ -204,8 +204,8 @@ impl Brokers {
         match (&*self.controllers, self.has_zookeeper) {
             ("", true) => Err(FailureKind::Hidden.with("The cluster uses ZooKeeper, not KRaft")),
             ("", false) => Err(FailureKind::Hidden.with(
-                "The brokers do not tell where the controllers are: add --bootstrap-controller, or \
-                 use a user with DESCRIBE_CONFIGS on the cluster",
+                "Cannot get the addresses of the controllers from the brokers: add \
+                 --bootstrap-controller, or use a principal with DESCRIBE_CONFIGS on the cluster",
             )),
             (servers, _) => Ok(servers),
         }
@@ -267,7 +267,7 @@ impl Brokers {
             for (id, result) in at_each(some.to_vec(), query).await {
                 match result {
                     Ok(all) if all.iter().any(Directory::hides_its_size) => {
-                        failures.insert(id, "the broker hides it".to_owned());
+                        failures.insert(id, "the broker does not report it".to_owned());
                     }
                     Ok(all) => space.add(image, id.0, &all, warn_percent),
                     Err(why) => failures.extend([(id, why.to_string())]),

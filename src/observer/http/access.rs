@@ -127,14 +127,15 @@ impl Access {
             return Ok(());
         }
         if !self.settings.address.is_private() {
-            let message = "This route needs a login, and passwords need HTTPS: use https:// in \
-                           kraftd.http.listener, or open the route with kraftd.http.anonymous.";
+            let message = "This route requires authentication, and passwords require HTTPS: use \
+                           https:// in kraftd.http.listener, or allow anonymous access with \
+                           kraftd.http.anonymous.";
             return Err(Error::new(StatusCode::FORBIDDEN, message));
         }
         // An old snapshot may have users and permissions that were deleted since.
         if !published.is_current && published.own_log.is_none() {
             return Err(Error::unavailable(
-                "This node does not have the current users yet.",
+                "This node cannot authenticate users until it has caught up with the metadata log.",
             ));
         }
         // After a certificate without the permissions, the browser asks for a password.

@@ -45,8 +45,9 @@ impl Facts {
             default.get_or_insert(rules.allow_everyone_if_no_acl_found);
         }
         let mut answer = self.seen.access(&question);
-        let note = "Assumed: the nodes that decide have this node's super.users and \
-                    allow.everyone.if.no.acl.found (super-users, allow-if-no-acl).";
+        let note = "Assumed: the nodes that authorize the request have this node's super.users and \
+                    allow.everyone.if.no.acl.found (override with the parameters super-users and \
+                    allow-if-no-acl).";
         answer.assumptions.extend(own.map(|_| note.to_owned()));
         answer
     }

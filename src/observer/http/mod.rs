@@ -62,9 +62,9 @@ pub fn start(settings: Settings, security: Security) -> anyhow::Result<Server> {
     let describe = |error| {
         let (host, port) = (&address.host, address.port);
         anyhow!(
-            "Cannot open HTTP on {host}:{port} ({error}); stop a node that still runs there, or \
-             set another address with --http or kraftd.http.listener, which also replace the port \
-             of a metrics exporter"
+            "Cannot open HTTP on {host}:{port} ({error}). Stop any node that is still running \
+             there, or set another address with --http or kraftd.http.listener; both also override \
+             the port of a metrics exporter"
         )
     };
     let mut builder = Builder::new_multi_thread();

@@ -39,8 +39,7 @@ pub(super) fn respond(
         resources: resources(query)?,
     };
     let permissions = intent.permissions();
-    let mut also =
-        permissions.map_err(|why| Error::invalid(format!("Invalid question: {why}.")))?;
+    let mut also = permissions.map_err(|why| Error::invalid(format!("Invalid query: {why}.")))?;
     let (operation, resource) = also.remove(0);
     let question = Question {
         principal: query.read("principal", access::parse_principal)?,

@@ -20,7 +20,7 @@ impl Query {
         for (name, value) in form_urlencoded::parse(text.unwrap_or_default().as_bytes()) {
             if !known.contains(&&*name) {
                 let (name, known) = (quote(&name), known.join(", "));
-                let message = format!("Unknown parameter '{name}'; this route has [{known}].");
+                let message = format!("Unknown parameter '{name}'; this route accepts [{known}].");
                 return Err(Error::invalid(message));
             }
             if value.len() > VALUE_BYTES_MAX {

@@ -33,8 +33,8 @@ const SELECTOR_BYTES_MAX: usize = 1024;
 const LOG_ROUTES: [&str; 3] = ["/api/v1/changes", "/api/v1/diff", "/api/v1/image"];
 const NEEDS_LOG: &str = "This route needs the metadata log, which only the controllers serve.";
 
-const LOADING: &str = "it reads its log and snapshot";
-const HIDDEN: &str = "it waits for the cluster, and its log has the details";
+const LOADING: &str = "it is loading its snapshot and metadata log";
+const HIDDEN: &str = "it is waiting for the cluster; its server log has the details";
 
 /// What all connections share.
 pub(super) struct Service {
@@ -99,7 +99,7 @@ impl Service {
         }
         check_site(&request.headers)?;
         if !matches!(request.method, Method::GET | Method::HEAD) {
-            let message = "Only GET and HEAD are supported: HTTP changes nothing.";
+            let message = "Only GET and HEAD are supported: the HTTP API is read-only.";
             return Err(Error::new(StatusCode::METHOD_NOT_ALLOWED, message));
         }
         // They have no data, and the page that reports a failure needs them.

@@ -119,7 +119,7 @@ fn acceptance(global: &Scope) -> Result<Arc<Acceptance>, Vec<Finding>> {
             severity: Severity::Error,
             key: acceptance::KEY.to_owned(),
             value: Some(quote(&text)),
-            rule: "has a mistake".to_owned(),
+            rule: "is invalid".to_owned(),
             fix: why.text,
         }]
     })
@@ -187,7 +187,7 @@ impl Settings {
         let (mut tls, mut findings) = (None, Vec::new());
         if address.is_https {
             let loaded = load_tls(&scope).map_err(|mut findings| {
-                let rule = "means HTTPS, which needs valid TLS settings";
+                let rule = "means HTTPS, which needs valid TLS configs";
                 let fix = "correct them, or start the address with http:// to serve only what \
                            kraftd.http.anonymous allows";
                 let summary = Finding {

@@ -287,12 +287,15 @@ impl Draft {
         let counted = counted.map(|(total, (noun, verb))| count(total, noun) + verb);
         let unclean = (line.unclean > 0).then(|| count(line.unclean, "unclean election"));
         let rescues = self.rescues.map(|(total, first)| match total {
-            1 => format!("1 rescue ({first})"),
-            _ => format!("{} (such as {first})", count(total, "rescue")),
+            1 => format!("1 election of a more complete replica ({first})"),
+            _ => format!(
+                "{} of a more complete replica (such as {first})",
+                count(total, "election")
+            ),
         });
         let emptied = (!self.emptied.is_empty()).then(|| {
             format!(
-                "{} started empty, unless the files were copied",
+                "{} started empty, unless the partition's data was copied",
                 examples(&self.emptied, self.emptied.len())
             )
         });

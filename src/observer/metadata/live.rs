@@ -292,7 +292,7 @@ impl Live {
             protection,
             force: Force::Unknown,
             reason: format!("{PROTECTIONS} has just changed"),
-            remedy: "Try again in some seconds.".to_owned(),
+            remedy: "Try again in a few seconds.".to_owned(),
         })))
     }
 

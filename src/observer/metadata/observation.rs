@@ -81,10 +81,16 @@ impl Doubt {
             Self::NotReady(text) | Self::OldView(text) | Self::NoReport(text) => text,
             Self::NoMetadata => "The metadata is unknown.",
             Self::Files(_) => {
-                "Files show neither the quorum nor later changes; use --bootstrap-controller."
+                "A log directory shows neither the state of the quorum nor later changes; use \
+                 --bootstrap-controller."
             }
-            Self::Mirror => "Files do not show which nodes run: ask with `kraftd can-stop`.",
-            Self::LacksRecords => "Records are missing or unknown to this release.",
+            Self::Mirror => {
+                "A log directory does not show which nodes are running: run `kraftd can-stop` \
+                 against the cluster."
+            }
+            Self::LacksRecords => {
+                "Metadata records are missing, or unknown to this release of kraftd."
+            }
             Self::Behind => "This node has not applied the newest records yet.",
             Self::TooNew | Self::HiddenTopics | Self::HiddenAcls => return None,
         })
@@ -94,7 +100,9 @@ impl Doubt {
     fn against_acls(&self) -> Option<&str> {
         match self {
             Self::NotReady(text) => Some(text),
-            Self::NoMetadata | Self::LacksRecords => Some("the source lacks records"),
+            Self::NoMetadata | Self::LacksRecords => {
+                Some("metadata records are missing from the source")
+            }
             Self::HiddenAcls => Some("the brokers do not list the ACLs"),
             Self::Files(_) | Self::Mirror | Self::TooNew | Self::OldView(_) => None,
             Self::HiddenTopics | Self::NoReport(_) | Self::Behind => None,
@@ -176,7 +184,7 @@ impl Observation {
         self.cluster.quorum.leader.is_none().then(|| {
             let mut findings = quorum::findings(&self.cluster, self.now).into_iter();
             let unknown = findings.find(|found| found.severity == Severity::Unknown);
-            let silence = || "The leader did not list its replicas.".to_owned();
+            let silence = || "The quorum leader did not list the voters and observers.".to_owned();
             Doubt::NoReport(unknown.map_or_else(silence, |found| found.text))
         })
     }
@@ -187,7 +195,7 @@ impl Observation {
         if status.source.is_some() {
             Some(Doubt::Mirror)
         } else if self.cluster.quorum.leader.is_none() || is_late {
-            let text = "This node has no current report from the leader.";
+            let text = "This node has no current report from the quorum leader.";
             Some(Doubt::NoReport(text.to_owned()))
         } else {
             // A no-op record is often under way.

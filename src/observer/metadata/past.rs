@@ -336,8 +336,8 @@ pub(super) fn load_with(
     {
         lacks_records = true;
         notes.push(format!(
-            "records are missing: the log was committed up to offset {known}, but the files lead \
-             only to offset {}",
+            "records are missing: the log was committed up to offset {known}, but can be read only \
+             up to offset {}",
             provenance.offset
         ));
     }
@@ -411,7 +411,7 @@ fn replay_all(
         );
         replayed.map_err(|bad| {
             FailureKind::Unreadable.with(format!(
-                "{}: {bad}{begin}; `kraftd fsck` shows which file is wrong.",
+                "{}: {bad}{begin}; `kraftd fsck` shows which file is damaged.",
                 name.display()
             ))
         })?;
@@ -446,15 +446,15 @@ fn without_log(source: &Source, provenance: Provenance) -> Option<String> {
     }
     Some(if took_part(source) {
         format!(
-            "no segment (*.log) is in {path}, although this node took part in a quorum: the \
-             records after the newest checkpoint are missing"
+            "{path} has no segment (*.log), although this node took part in a quorum: the records \
+             after the newest checkpoint are missing"
         )
     } else if !is_new {
-        format!("no segment (*.log) is in {path}: this is the state of its newest checkpoint")
+        format!("{path} has no segment (*.log): this is the state of its newest checkpoint")
     } else if source.files().next().is_some() {
         format!(
-            "{path} has no log yet, only the checkpoint that `format` left for the first start: \
-             name that file to see it"
+            "{path} has no log yet, only the bootstrap checkpoint that `format` wrote: pass the \
+             path of that file to see it"
         )
     } else {
         format!("{path} has neither a segment (*.log) nor a checkpoint")
@@ -486,7 +486,7 @@ fn uncommitted(source: &Source, target: Target, provenance: Provenance) -> Optio
     }
     let known = match committed {
         Some(known) => format!("the log is known to be committed up to offset {known}"),
-        None => "the files do not show how far the log is committed".to_owned(),
+        None => "the log directory does not show how far the log is committed".to_owned(),
     };
     let time = iso_time(provenance.time);
     Some(format!(

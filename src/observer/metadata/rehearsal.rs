@@ -117,7 +117,7 @@ pub fn lines(it: &Difference) -> [String; 3] {
     let own = it
         .own
         .as_ref()
-        .map_or_else(|why| format!("refuses with {why}"), show);
+        .map_or_else(|why| format!("rejects the request with {why}"), show);
     let partition = it
         .partition
         .as_ref()
@@ -143,11 +143,13 @@ pub fn doubt(report: &Report, is_complete: bool) -> Option<String> {
             unexplained: number @ 1..,
             ..
         } => Some(format!(
-            "no request explains {}, at offset {}",
+            "kraftd cannot tell which request caused {}, at offset {}",
             count(number, "partition change"),
             examples(&report.unexplained, number as usize)
         )),
-        Counts { decisions: 0, .. } => Some("the log has no decision to compare".to_owned()),
+        Counts { decisions: 0, .. } => {
+            Some("the log has no controller decision to compare".to_owned())
+        }
         _ => None,
     }
 }
@@ -192,11 +194,16 @@ pub fn text(report: &Report, doubt: Option<&str>) -> Vec<String> {
     });
     text.extend(coverage(report));
     for (why, number) in &report.known {
-        text.push(format!("  {}, known: {why}.", count(*number, "difference")));
+        text.push(format!(
+            "  {} with a known cause: {why}.",
+            count(*number, "difference")
+        ));
     }
     text.extend((counts.unclean > 0).then(|| {
         let elections = count(counts.unclean, "unclean election");
-        format!("  Before {elections}, kraftd compares the replicas and may elect a better one.")
+        format!(
+            "  Before {elections}, kraftd compares the replicas and may elect a more complete one."
+        )
     }));
     for (why, number) in &report.not_compared {
         text.push(format!(

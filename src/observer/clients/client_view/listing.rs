@@ -124,8 +124,8 @@ impl Listing<'_> {
             // A fenced broker stays in an ISR only as its last member.
             if listed.isr.len() > 1 && listed.isr.contains(&id.0) {
                 bail!(
-                    "broker {id} runs, but the clients of this listener do not see it. Try again \
-                     with a listener that all brokers have"
+                    "broker {id} is running, but is not advertised to the clients of this \
+                     listener. Try again with a listener that all brokers have"
                 );
             }
             *directory = DIR_UNASSIGNED;

@@ -91,7 +91,7 @@ fn write_attribute(out: &mut Text, metric: &Metric<'_>, attribute: &str, value: 
             // Koperator's probes take the first name with this beginning, or all whose second word
             // is 1.
             let with_role = format!("{of_example}_{}", role.replace('-', "_"));
-            out.metric(&with_role, "1; the name has the role in the quorum")
+            out.metric(&with_role, "Always 1; the name contains the quorum role")
                 .set(1);
 
             // The first label is that of the JMX exporter, the second that of Strimzi's reporter.

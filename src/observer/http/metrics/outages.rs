@@ -37,17 +37,17 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
     }
     out.metric(
         "broker_disk_used_ratio",
-        "The level of the broker's fullest volume",
+        "Usage of the broker's fullest volume",
     )
     .by("broker", used);
     out.metric(
         "broker_disk_full_seconds",
-        "Forecast of the time until a volume is full",
+        "Estimated time until a volume is full",
     )
     .by("broker", full);
     out.metric(
         "broker_catch_up_seconds",
-        "Forecast of the time until the replicas are in sync",
+        "Estimated time until the broker's replicas are in sync",
     )
     .by("broker", left);
     let active = facts.seen.metadata.image.brokers().values();
@@ -64,14 +64,14 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
     if report != Some(Force::Unused) {
         out.metric(
             "unmeasured_brokers",
-            "Brokers whose disks or log ends this node cannot read",
+            "Brokers whose disk usage or log end offsets this node cannot read",
         )
         .set(unmeasured.count());
     }
     let mut rates = facts.seen.metadata.timeline.producers.rates(facts.seen.now);
     out.metric(
         "new_producers_per_second",
-        "Producer ids that brokers took in the last minute",
+        "Producer ids allocated per second, over the last minute",
     )
     .set(rates.next().map_or(0, |rate| rate.per_second));
 }
@@ -79,7 +79,7 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
 fn culprits(out: &mut Text, findings: &[Finding]) {
     out.metric(
         "culprits",
-        "1 for the first brokers and topics that the findings of a check name",
+        "1 for the first brokers and topics that a check reports",
     );
     let mut series = BTreeMap::<&str, BTreeSet<_>>::new();
     for finding in findings

@@ -26,7 +26,7 @@ pub(super) fn write(out: &mut Text, facts: &Facts) {
     rehearsal(out, &facts.status);
     requests(out);
     out.prefix = "process_";
-    out.metric("start_time_seconds", "The start, since 1970")
+    out.metric("start_time_seconds", "Start time (Unix seconds)")
         .set(facts.status.started.0 / 1_000);
     process(out);
 }
@@ -41,7 +41,7 @@ fn rehearsal(out: &mut Text, status: &Status) {
         ];
         let metric = out.metric(
             "rehearsed_records_total",
-            "Records that kraftd would have written the same, or not",
+            "Rehearsed records, by whether kraftd would have written the same",
         );
         for (result, count) in records {
             metric.sample("", &[("result", &result)], count);
@@ -78,20 +78,20 @@ fn node(out: &mut Text, facts: &Facts) {
         .set(u8::from(health::why_stalled(status).is_some()));
     out.metric("view_incomplete", "1 if an observer lacks metadata")
         .set(u8::from(!facts.seen.is_complete()));
-    out.metric("log_start_offset", "The start of this node's log")
+    out.metric("log_start_offset", "Start offset of the local metadata log")
         .set(status.log_start);
-    out.metric("log_size_bytes", "The size of this node's log")
+    out.metric("log_size_bytes", "Size of the local metadata log")
         .set(status.log_bytes);
     out.metric(
         "crashed_brokers_total",
-        "Brokers that this node fenced at once",
+        "Crashed brokers that this node fenced before their session timeout",
     )
     .set(status.counters.crashed_brokers);
     comparisons(out, status);
     let demoted = facts.seen.subject().demoted().ids().count();
     out.metric(
         "demoted_brokers",
-        "Brokers that lead only where no other can",
+        "Brokers that are elected leader only as a last resort",
     )
     .set(demoted);
     sick_brokers(out, facts);
@@ -108,7 +108,7 @@ fn node(out: &mut Text, facts: &Facts) {
     let lifetimes = certificates().map(|(name, it)| (name, it.lifetime_ms / 1_000));
     out.metric(
         "certificate_lifetime_seconds",
-        "Time from its start to its end",
+        "Validity period of the certificate",
     )
     .by("listener", lifetimes);
 }
@@ -124,7 +124,7 @@ fn sick_brokers(out: &mut Text, facts: &Facts) {
         .sick(&facts.seen.metadata.image)
         .len()
         - all.len();
-    out.metric("sick_brokers", "Brokers that run, but do not work")
+    out.metric("sick_brokers", "Brokers that are running, but not working")
         .by("verdict", counts.into_iter().chain([("listed", listed)]));
 }
 
@@ -138,17 +138,17 @@ fn comparisons(out: &mut Text, status: &Status) {
         ),
         (
             "compared_elections_overruled_total",
-            "Compared elections that replaced Kafka's choice",
+            "Replica comparisons that elected another leader than Kafka would",
             tally.overruled,
         ),
         (
             "compared_elections_incomplete_total",
-            "Compared elections in which a replica had not answered",
+            "Replica comparisons in which a replica did not respond",
             tally.incomplete,
         ),
         (
             "rescued_partitions_total",
-            "Committed elections of a replica with messages that Kafka's choice lacked",
+            "Committed elections of a more complete replica than Kafka would elect",
             status.counters.rescues,
         ),
     ] {
@@ -177,12 +177,9 @@ fn findings(out: &mut Text, facts: &Facts) {
             "verdict",
             all.map(|severity| (severity.key(), u8::from(severity == verdict.severity()))),
         );
-    out.metric(
-        "accepted_findings",
-        "Findings that kraftd.ignore has taken out",
-    )
-    .set(verdict.accepted().len());
-    out.metric("unchecked", "1 for each check that lacks facts")
+    out.metric("accepted_findings", "Findings suppressed by kraftd.ignore")
+        .set(verdict.accepted().len());
+    out.metric("unchecked", "1 for each check skipped for lack of data")
         .by("check", verdict.unchecked().iter().map(|check| (check, 1)));
     out.metric("findings", "The findings of /api/v1/status");
     for ((check, severity), count) in counts {
@@ -197,7 +194,7 @@ fn voters(out: &mut Text, status: &Status) {
             .iter()
             .filter(|_| health::leader_progress(status).is_some())
     };
-    out.metric("voter_in_sync", "0 if the voter is silent or lags")
+    out.metric("voter_in_sync", "0 if the voter is unresponsive or lagging")
         .by(
             "voter",
             known().map(|it| (it.id, u8::from(health::fault(status, it).is_none()))),
@@ -214,8 +211,11 @@ fn voters(out: &mut Text, status: &Status) {
             age_ms(fetched, health::report_time(status)) as f64 / 1e3,
         )
     };
-    out.metric("voter_last_fetch_age_seconds", "Age of its last fetch")
-        .by("voter", known().map(age));
+    out.metric(
+        "voter_last_fetch_age_seconds",
+        "Time since the voter's last fetch",
+    )
+    .by("voter", known().map(age));
 }
 
 fn requests(out: &mut Text) {
@@ -224,12 +224,18 @@ fn requests(out: &mut Text) {
         .set(connections.open.load(Relaxed));
     out.metric("connections_accepted_total", "Accepted connections")
         .set(connections.accepted.load(Relaxed));
-    out.metric("connections_rejected_total", "Connections over a limit")
-        .set(connections.rejected.load(Relaxed));
+    out.metric(
+        "connections_rejected_total",
+        "Connections rejected by a limit",
+    )
+    .set(connections.rejected.load(Relaxed));
     out.metric("connections_panicked_total", "Connections ended by a bug")
         .set(connections.panicked.load(Relaxed));
-    out.metric("failed_logins_total", "Failed logins and TLS handshakes")
-        .set(METRICS.failed_logins.load(Relaxed));
+    out.metric(
+        "failed_logins_total",
+        "Failed authentications and TLS handshakes",
+    )
+    .set(METRICS.failed_logins.load(Relaxed));
     let apis = METRICS.apis();
     out.metric("requests_rejected_total", "Requests rejected as a whole");
     for (request, api) in &apis {

@@ -27,7 +27,7 @@ const LOG: &str = "kafka.log:type=Log";
 const REQUESTS: &str = "kafka.network:type=RequestMetrics";
 
 const IDLE: &str = "Idle share of the core thread";
-const LEADER: &str = "The id of the leader, or -1";
+const LEADER: &str = "Quorum leader's id, or -1";
 
 /// The registration states of KIP-1131.
 const FENCED: u8 = 10;
@@ -139,8 +139,9 @@ impl<'a> Table<'a> {
         };
         let voted_directory = vote.map_or(Uuid::nil(), |key| key.directory);
         for (name, help, text) in [
-            ("current-state", "The role in the quorum", status.role.as_str().to_owned()),
-            ("current-vote-directory-id", "That of the vote", base64url(voted_directory)),
+            ("current-state", "This node's quorum role", status.role.as_str().to_owned()),
+            ("current-vote-directory-id", "Directory id of the voted-for node",
+                base64url(voted_directory)),
         ] {
             self.add(ObjectName::parse(RAFT), help, Reading::Attribute(name, Value::Text(text)));
         }
@@ -150,12 +151,12 @@ impl<'a> Table<'a> {
             ("current-leader", LEADER, leader_id(status)),
             ("current-vote", "The id that this node voted for, or -1",
                 vote.map_or(-1, |key| key.id.0).into()),
-            ("current-epoch", "The epoch of the quorum", status.epoch.0.into()),
+            ("current-epoch", "Current quorum epoch", status.epoch.0.into()),
             ("number-of-voters", "Voters", status.voters.len() as f64),
             ("number-of-observers", "Observers, including brokers", status.observers.len() as f64),
             ("number-unknown-voter-connections", "Voters without a known address",
                 without_address.count() as f64),
-            ("uncommitted-voter-change", "1 while the voters change",
+            ("uncommitted-voter-change", "1 while a voter change is uncommitted",
                 status.has_uncommitted_voter_change.into()),
         ]);
     }
@@ -164,15 +165,16 @@ impl<'a> Table<'a> {
     fn add_raft_progress(&mut self, status: &Status) {
         let counters = &status.counters;
         self.add_attributes(RAFT, &[
-            ("high-watermark", "The end of the committed log, or -1",
+            ("high-watermark", "High watermark, or -1",
                 status.high_watermark.map_or(-1, |offset| offset.0) as f64),
-            ("log-end-offset", "The end of this node's log", status.log_end.0 as f64),
-            ("log-end-epoch", "The epoch of the last record", status.log_end_epoch.0.into()),
-            ("commit-latency-avg", "Mean ms from append to commit", counters.commit_ms.average()),
-            ("commit-latency-max", "Most ms from append to commit",
+            ("log-end-offset", "Local log end offset", status.log_end.0 as f64),
+            ("log-end-epoch", "Epoch of the last record", status.log_end_epoch.0.into()),
+            ("commit-latency-avg", "Mean commit latency in ms", counters.commit_ms.average()),
+            ("commit-latency-max", "Maximum commit latency in ms",
                 counters.commit_ms.max() as f64),
-            ("election-latency-avg", "Mean ms of an election", counters.election_ms.average()),
-            ("election-latency-max", "Most ms of an election", counters.election_ms.max() as f64),
+            ("election-latency-avg", "Mean election latency in ms", counters.election_ms.average()),
+            ("election-latency-max", "Maximum election latency in ms",
+                counters.election_ms.max() as f64),
             ("append-records-rate", "Records appended per second",
                 counters.appended_records.rate()),
             ("fetch-records-rate", "Records fetched per second", counters.fetched_records.rate()),
@@ -186,7 +188,7 @@ impl<'a> Table<'a> {
         let rows = [
             ("request-total", "Requests to other controllers", &sent.frames),
             ("outgoing-byte-total", "Bytes sent to other controllers", &sent.bytes),
-            ("response-total", "Responses of other controllers", &received.frames),
+            ("response-total", "Responses from other controllers", &received.frames),
             ("incoming-byte-total", "Bytes from other controllers", &received.bytes),
         ];
         let rows = rows.map(|(name, help, total)| (name, help, total.load(Relaxed) as f64));
@@ -240,21 +242,22 @@ impl<'a> Table<'a> {
             ("GlobalPartitionCount", "Partitions", image.partition_count() as f64),
             ("OfflinePartitionsCount", "Partitions without a leader",
                 image.leaderless_count() as f64),
-            ("PreferredReplicaImbalanceCount", "Partitions not led by their first replica",
+            ("PreferredReplicaImbalanceCount", "Partitions not led by their preferred replica",
                 image.not_led_by_preferred_count() as f64),
             ("MetadataErrorCount", "Invalid or skipped records", counters.metadata_errors as f64),
             ("LastAppliedRecordOffset", "The last applied offset", applied.offset.0 as f64),
             ("LastCommittedRecordOffset", "The last committed offset", applied.offset.0 as f64),
             ("LastAppliedRecordTimestamp", "Time of the last record", applied.time.0 as f64),
             ("LastAppliedRecordLagMs", "Age of the last record", lag_ms as f64),
-            ("TimedOutBrokerHeartbeatCount", "Expired heartbeats",
+            ("TimedOutBrokerHeartbeatCount", "Timed-out broker heartbeats",
                 counters.timed_out_heartbeats as f64),
             ("EventQueueOperationsStartedCount", "Started requests",
                 counters.queue_ms.count as f64),
-            ("EventQueueOperationsTimedOutCount", "Expired requests",
+            ("EventQueueOperationsTimedOutCount", "Timed-out requests",
                 counters.timed_out_requests as f64),
-            ("NewActiveControllersCount", "Leaders since the start", counters.new_leaders as f64),
-            ("IgnoredStaticVoters", "1 if the log overrides the file",
+            ("NewActiveControllersCount", "Leader changes since startup",
+                counters.new_leaders as f64),
+            ("IgnoredStaticVoters", "1 if controller.quorum.voters is ignored",
                 status.ignores_static_voters.into()),
         ]);
     }
@@ -267,9 +270,9 @@ impl<'a> Table<'a> {
             "Elections from the ELR", counters.elr_elections, counters.elr_election_rates);
 
         self.add_gauges(EVENTS, &[("AvgIdleRatio", IDLE, idle_ratio(counters))]);
-        self.add(named(EVENTS, "EventQueueTimeMs"), "Wait for the core thread",
+        self.add(named(EVENTS, "EventQueueTimeMs"), "Queue time before the core thread",
             histogram(&counters.queue_ms, 1.0));
-        self.add(named(EVENTS, "EventQueueProcessingTimeMs"), "Steps of the core thread",
+        self.add(named(EVENTS, "EventQueueProcessingTimeMs"), "Processing time on the core thread",
             histogram(&counters.busy_us, 1e3));
     }
 
@@ -300,16 +303,16 @@ impl<'a> Table<'a> {
         let start = Timestamp(status.at.0.saturating_sub_unsigned(status.uptime_ms));
         let (written, bytes) = status.snapshot_written.unwrap_or((start, 0));
         self.add_gauges(SNAPSHOTS, &[
-            ("LatestSnapshotGeneratedAgeMs", "Time since the last snapshot, or the start",
+            ("LatestSnapshotGeneratedAgeMs", "Time since the last snapshot, or startup",
                 age_ms(written, facts.seen.now) as f64),
-            ("LatestSnapshotGeneratedBytes", "Size of the last snapshot since the start",
+            ("LatestSnapshotGeneratedBytes", "Size of the last snapshot since startup",
                 bytes as f64),
         ]);
 
         for (name, help, value) in [
-            ("LogStartOffset", "The start of the metadata log", status.log_start.0 as f64),
-            ("LogEndOffset", "The end of the metadata log", status.log_end.0 as f64),
-            ("Size", "The bytes of the metadata log", status.log_bytes as f64),
+            ("LogStartOffset", "Start offset of the metadata log", status.log_start.0 as f64),
+            ("LogEndOffset", "End offset of the metadata log", status.log_end.0 as f64),
+            ("Size", "Metadata log size in bytes", status.log_bytes as f64),
         ] {
             let mbean = named(LOG, name).with("topic", "__cluster_metadata").with("partition", 0);
             self.add(mbean, help, Reading::Gauge(value));
@@ -321,7 +324,7 @@ impl<'a> Table<'a> {
             for (version, requests) in &api.by_version {
                 let mbean = named(REQUESTS, "RequestsPerSec").with("request", request);
                 let mbean = mbean.with("version", version);
-                self.add_meter(mbean, "Answered requests", requests.count, requests.rates);
+                self.add_meter(mbean, "Completed requests", requests.count, requests.rates);
             }
         }
         for (request, api) in apis {

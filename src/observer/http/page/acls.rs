@@ -50,7 +50,7 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
             || (it.resource_name != WILDCARD && it.is_about(term))
             || of_topics.contains(it)
     });
-    let note = html! { "with prefixes and wildcards that apply" };
+    let note = html! { "including matching prefixed and wildcard ACLs" };
     table(page, size, note, denials_first(found))
 }
 
@@ -116,7 +116,7 @@ fn form(page: &Page<'_>, topic: &str) -> Markup {
             input type="hidden" name="name" value=(topic);
             h2 { "May" }
             input name="principal" value=[value("principal")] aria-label="Principal"
-                placeholder="User:name (empty: who may?)" autocomplete="off" maxlength="250";
+                placeholder="User:name (empty: list all)" autocomplete="off" maxlength="250";
             select name="operation" aria-label="Operation" {
                 @for it in TOPIC_OPERATIONS {
                     option selected[value("operation") == Some(it)] { (it) }

@@ -18,7 +18,7 @@ const KEYS: [(&str, &str); 7] = [
     ("Enter", "Open the row"),
     ("Esc", "Leave a field, or go back"),
     ("t", "Go to a time or offset"),
-    ("?", "Show these keys"),
+    ("?", "Show these shortcuts"),
 ];
 
 fn head(title: &str) -> Markup {
@@ -121,7 +121,7 @@ fn header(page: &Page<'_>) -> Markup {
                     }
                 }
                 span.dim {
-                    @if status.source.is_some() { "read from a node's files" }
+                    @if status.source.is_some() { "read from a log directory" }
                     @else if status.brokers.is_some() { "seen through the brokers" }
                     @else if status.only_observes { "seen by an observer" }
                     @else { "seen by controller " (status.node_id.0) ", " (status.role.as_str()) }
@@ -182,9 +182,9 @@ fn footer(page: &Page<'_>) -> Markup {
             }
             a href="metrics" { "Metrics" }
             a href="api/v1/status" { "API" }
-            button popovertarget="keys" { "Keys " kbd { "?" } }
-            div #keys popover role="dialog" aria-label="Keys" {
-                h2 { "Keys" }
+            button popovertarget="keys" { "Shortcuts " kbd { "?" } }
+            div #keys popover role="dialog" aria-label="Keyboard shortcuts" {
+                h2 { "Keyboard shortcuts" }
                 dl { @for (key, action) in KEYS { dt { kbd { (key) } } dd { (action) } } }
             }
         }

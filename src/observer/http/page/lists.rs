@@ -28,7 +28,7 @@ pub(super) fn configs(page: &Page<'_>, size: Size) -> Markup {
     let table = Table::new(
         "Configs",
         size,
-        ["Type|dim wide", "Name|name", "Key|mono", "Value|mono"],
+        ["Type|dim wide", "Name|name", "Config|mono", "Value|mono"],
     );
     table.render(page, found, |(kind, name, key, value)| {
         let value = if is_secret_config(kind, key) {
@@ -101,7 +101,7 @@ pub(super) fn quotas(page: &Page<'_>, size: Size) -> Markup {
     let found = all.filter(|(entity, (key, _))| {
         matches(key) || entity.values().flatten().any(|it| matches(it))
     });
-    let table = Table::new("Quotas", size, ["Entity|name", "Key|mono", "Value|n"]);
+    let table = Table::new("Quotas", size, ["Entity|name", "Config|mono", "Value|n"]);
     table.render(page, found, |(entity, (key, value))| {
         let value = if value.fract() == 0.0 {
             number(value)

@@ -53,8 +53,8 @@ pub(super) fn failure(error: &Error) -> Response {
     let (title, seconds) = match error.status {
         StatusCode::SERVICE_UNAVAILABLE => ("Not ready", Some("2")),
         StatusCode::FORBIDDEN => ("No permission", Some("30")),
-        StatusCode::UNAUTHORIZED => ("Login needed", None),
-        StatusCode::TOO_MANY_REQUESTS => ("Login paused", Some("60")),
+        StatusCode::UNAUTHORIZED => ("Authentication required", None),
+        StatusCode::TOO_MANY_REQUESTS => ("Too many attempts", Some("60")),
         _ => ("Invalid request", None),
     };
     let text = frame::failure(title, &error.message, seconds).into_string();

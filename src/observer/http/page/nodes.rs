@@ -34,8 +34,8 @@ const BROKER_COLUMNS: [&str; 12] = [
     "Supports|dim widest",
 ];
 
-const NO_VOTERS: &str = "Files do not show whether the voters run. To ask the voters, use \
-                         `kraftd quorum --bootstrap-controller HOST:PORT`.";
+const NO_VOTERS: &str = "A log directory does not show whether the voters are running. To query \
+                         them, use `kraftd quorum --bootstrap-controller HOST:PORT`.";
 
 /// Nodes do not report their release, only the newest `metadata.version` that they support.
 fn supported(features: &BTreeMap<String, FeatureRange>) -> Option<String> {

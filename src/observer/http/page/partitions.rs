@@ -35,7 +35,7 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
     let condition = Condition::ALL
         .into_iter()
         .find(|it| page.query.get("state") == Some(it.key()));
-    let condition = condition.ok_or_else(|| Error::invalid("Unknown state of partitions."))?;
+    let condition = condition.ok_or_else(|| Error::invalid("Unknown partition state."))?;
     let (counts, matches) = (&page.facts.seen.metadata.counts, page.matcher());
     let (mut topics, mut total) = (Vec::new(), 0);
     for (topic, own) in counts.troubled() {
@@ -162,12 +162,12 @@ fn replica(page: &Page<'_>, partition: Partition<'_>, id: i32) -> Markup {
     let is_missing = partition.leader() < 0 || !partition.isr().contains(&id);
     let why = match ReplicaPhase::of(page.image, partition, id) {
         ReplicaPhase::Down(_) => "down",
-        ReplicaPhase::DirectoryOffline => "disk offline",
-        _ => "not in sync",
+        ReplicaPhase::DirectoryOffline => "log dir offline",
+        _ => "not in ISR",
     };
     let notes = [
         (is_missing, why),
-        (partition.elr().contains(&id), "(may lead)"),
+        (partition.elr().contains(&id), "(ELR)"),
         (partition.adding().contains(&id), "adding"),
         (partition.removing().contains(&id), "removing"),
     ];

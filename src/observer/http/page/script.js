@@ -106,7 +106,7 @@ function showAge() {
   const age = ms < 120_000 ? `${Math.round(ms / 1_000)} s` : `${Math.round(ms / 60_000)} min`;
   const isStale = failure !== '' || (ms > STALE_MS && !isPast());
   const time = new Date(loadedAt).toISOString().slice(11, 19);
-  const warning = `${failure || 'This page gets no updates.'} You see the state of ${time} UTC.`;
+  const warning = `${failure || 'This page is not receiving updates.'} Showing the state as of ${time} UTC.`;
   $('#lost').hidden = !isStale;
   if (isStale && $('#lost').textContent !== warning) $('#lost').textContent = warning;
   if (isStale) document.title = 'Not live · kraftd';

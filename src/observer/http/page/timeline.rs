@@ -148,33 +148,34 @@ fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Ma
     );
     html! {
         @if let Some(it) = silences.iter().max_by_key(|it| it.ms()) {
-            "Trouble from " (clock(it.from, now)) " to " (clock(it.until, now))
-            " is unknown: no controller wrote the log. "
-            @if silences.len() > 1 { "The log has more such pauses. " }
+            "The state from " (clock(it.from, now)) " to " (clock(it.until, now))
+            " is unknown: no controller wrote to the metadata log. "
+            @if silences.len() > 1 { "There are more such gaps. " }
         }
-        @if whole.overlap(wanted).is_none() { "The log does not have the chosen period. " }
+        @if whole.overlap(wanted).is_none() { "The metadata log does not cover the chosen period. \
+                                               " }
         @if wanted.from <= whole.from {
             "Nothing is known before " (clock(whole.from, now)) ". "
         } @else if series.columns(earlier, 1)[0].worst().is_some() {
-            "The log has more trouble before this period. "
+            "There were more problems before this period. "
         }
         @if page.facts.status.incomplete.is_some() { "This node has skipped records. " }
         @if is_behind {
-            "The log is read only up to " (clock(whole.until, now)) " so far. "
+            "The metadata log has been read up to " (clock(whole.until, now)) " so far. "
         } @else if is_old {
             "This node has no record after " (clock(whole.until, now)) ". "
         }
         @if let Some((time, ms)) = series.merged.filter(|it| it.0 >= wanted.from) {
             "Until " (clock(time, now)) ", changes within " (duration(ms.unsigned_abs()))
-            " show as their peak. "
+            " are merged, and shown at their peak. "
         }
         @if let Some(time) = series.forgotten.filter(|it| *it >= wanted.from) {
-            "Bands of brokers are missing before " (clock(time, now)) ". "
+            "Broker downtime is not shown before " (clock(time, now)) ". "
         }
         @if let Some(it) = page.reader.live.recent().start().filter(|it| {
             it.time > wanted.from.max(whole.from)
         }) {
-            "The marks of events begin at " (clock(it.time, now)) "."
+            "Event markers begin at " (clock(it.time, now)) "."
         }
     }
 }
@@ -184,7 +185,9 @@ fn mark(event: &Event) -> Option<(&'static str, &'static str)> {
     let is_fencing = |(a, b): (&Broker, &Broker)| a.epoch == b.epoch && b.fenced && !a.fenced;
     match &event.change {
         Change::Partition(change) if change.doubt().is_some() => Some(("unclean", "Possible loss")),
-        Change::Partition(change) if change.rescue.is_some() => Some(("election", "Rescue")),
+        Change::Partition(change) if change.rescue.is_some() => {
+            Some(("election", "More complete replica elected"))
+        }
         Change::Partition(it) if it.is_unclean => Some(("unclean", "Unclean election")),
         Change::Leader(..) => Some(("election", "Election")),
         Change::Broker(_, it) if it.both().is_some_and(is_fencing) => {
@@ -247,7 +250,7 @@ fn drawing(page: &Page<'_>, series: &Series, period: Period) -> Markup {
             span.note {
                 (clock(period.from, now).trim_end_matches(" UTC")) " to " (clock(period.until, now))
                 @if graph.is_some() {
-                    span.wide { " · click for a moment, drag to zoom" }
+                    span.wide { " · click to see that moment, drag to zoom" }
                 } @else {
                     ": the history shows no broker down and no partition in trouble."
                 }
@@ -278,7 +281,8 @@ pub(super) fn render(page: &Page<'_>) -> Markup {
                 }
                 @match periods {
                     Some((period, _, whole)) => (track(page, period, whole)),
-                    None => span.dim { "The timeline appears when this node has read its log." },
+                    None => span.dim { "The timeline appears once this node has read its metadata \
+                                        log." },
                 }
             }
             @if let Some((_, wanted, whole)) = drawn {

@@ -25,8 +25,9 @@ const VALUES_MAX: usize = 2;
 /// A topic's page shows these keys even if nothing sets them.
 const MAIN_KEYS: [&str; 4] = ["cleanup.policy", MIN_ISR, "retention.bytes", "retention.ms"];
 
-const ASSUMED: &str = "For topics without min.insync.replicas. The brokers' files have their \
-                       value; set it for the cluster to make it known.";
+const ASSUMED: &str = "Assumed for topics without min.insync.replicas. Their actual value is in \
+                       the brokers' server.properties; set a cluster-wide default so that kraftd \
+                       knows it.";
 
 /// The four counts, each a link to its partitions.
 pub(super) fn conditions(page: &Page<'_>) -> Markup {
@@ -201,7 +202,7 @@ fn assumption(page: &Page<'_>, key: &str, default: Markup, names: &[&str]) -> (M
         None => (default, "Kafka's default"),
     };
     let source = format!(
-        "assumed: {source}, unless a broker's file sets {}",
+        "assumed: {source}, unless a broker's server.properties sets {}",
         names.join(" or ")
     );
     (value, html! { span.dim { (source) } })
@@ -254,14 +255,14 @@ fn configuration(page: &Page<'_>, topic: &str) -> Markup {
         let table = Table::new(
             title,
             Size::Fixed,
-            ["Key|mono", "Value|mono", "Source|name"],
+            ["Config|mono", "Value|mono", "Source|name"],
         );
         table.render_rows(page, rows, rows.len())
     };
     html! {
         (table("Configuration", &rows[0]))
         details #unset.box {
-            summary { b { "Other keys, which the metadata does not set" } }
+            summary { b { "Other configs, which have no dynamic value" } }
             (table("Not set", &rows[1]))
         }
     }

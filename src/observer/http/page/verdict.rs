@@ -30,7 +30,7 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
                 @if let Some(first) = first {
                     " " (age(page, first)) " "
                     @if !is_overview {
-                        a href="?" { "Effects and remedy" }
+                        a href="?" { "Effects and fix" }
                     } @else if let Some((link, label)) = link(first) {
                         a href=(link) { (label) }
                     }
@@ -216,7 +216,7 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
         (losses(page, &verdict))
         @if !verdict.explanations().is_empty() {
             details #why.box {
-                summary { b { "Why, replica by replica, and all remedies" } }
+                summary { b { "The state of each replica, and all fixes" } }
                 ul.findings {
                     @for it in verdict.explanations().iter().take(EXAMPLES_MAX) {
                         (explained(page, it, &shared))
@@ -274,7 +274,7 @@ pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Markup {
                 p {
                     b { "Can it stop now? " } (state(severity, title))
                     @if is_open {
-                        " " a href={ "api/v1/can-stop?node=" (id) } { "Check with fresh evidence" }
+                        " " a href={ "api/v1/can-stop?node=" (id) } { "Run a full check" }
                     }
                 }
                 div.details { @for line in &answer.lines { p { (prose(line)) } } }

@@ -76,7 +76,7 @@ impl Change {
                 format!("the records from offset {first} to {last} are not available")
             }
             _ => match self.values() {
-                [Some(old), Some(new)] if old == new && old == REDACTED => "another secret".into(),
+                [Some(old), Some(new)] if old == new && old == REDACTED => "secret changed".into(),
                 values => value(values.map(|it| it.map(plain))),
             },
         }
@@ -175,9 +175,12 @@ fn whole_partition(change: &PartitionChange) -> String {
 fn election(change: &PartitionChange) -> String {
     let kind = match &change.rescue {
         Some(rescue) if rescue.is_unclean => {
-            format!(" in an unclean election with a rescue ({})", rescue.ends())
+            format!(
+                " in an unclean election, as the more complete replica ({})",
+                rescue.ends()
+            )
         }
-        Some(rescue) => format!(" in a rescue ({})", rescue.ends()),
+        Some(rescue) => format!(" as the more complete replica ({})", rescue.ends()),
         None if change.is_unclean => " in an unclean election".to_owned(),
         None => String::new(),
     };
@@ -232,7 +235,7 @@ fn changed_partition(change: &PartitionChange, is_full: bool) -> Vec<String> {
             F::Elr => list("ELR", &a.elr, &b.elr),
             F::LastKnownElr => list("last known ELR", &a.last_known_elr, &b.last_known_elr),
             F::Directories if change.is_emptied() => {
-                "only replica started in another log directory, empty unless its files were copied"
+                "only replica started in another log directory, empty unless its data was copied"
                     .to_owned()
             }
             F::Directories if !is_full && fields.contains(&F::Replicas) => return None,

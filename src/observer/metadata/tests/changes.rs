@@ -182,7 +182,7 @@ fn text_has_one_line_per_difference() {
 + topics/byName/new  topic created, 1 partition, id AAAAAAAAAAAAAAAAAAAwAA
 + configs/TOPIC:kept/cleanup.policy  set to compact
 ~ configs/TOPIC:kept/retention.ms  1 -> 2
-~ configs/BROKER/ssl.key.password  another secret
+~ configs/BROKER/ssl.key.password  secret changed
 + clientQuotas/user(<default>)/producer_byte_rate  set to 10.0
 ~ scram/SCRAM-SHA-512/a  credential changed
 12 changes between the state after offset 5 and after offset 9

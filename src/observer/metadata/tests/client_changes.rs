@@ -190,7 +190,7 @@ fn each_kind_has_a_short_summary_without_secrets() {
         ),
         (
             config(configs::BROKER, "", "ssl.key.password", "hush 2"),
-            "all brokers: ssl.key.password another secret",
+            "all brokers: ssl.key.password secret changed",
         ),
         (
             config(configs::BROKER, "1", "ssl.key.password", "hush"),

@@ -228,7 +228,7 @@ fn secrets_and_later_changes_are_named_and_get_no_command() {
         "Cannot be restored: Kafka's tools cannot express this name.",
         "Not undone: it has changed again since; it is now 2.5.",
         "Not undone: it has changed again since; the ACL was added.",
-        "Cannot be restored: it is a secret.",
+        "Cannot be restored: the value is a secret.",
     ];
     assert_eq!(undone(1..=1, &batches), expected);
     let all = undone(1..=2, &batches);
@@ -262,7 +262,7 @@ fn no_entry_takes_a_value_on_the_way() {
     let [note, command] = &undone(1..=9, &batches)[..] else {
         panic!("not one command");
     };
-    assert!(note.ends_with("--topic has the command."), "{note}");
+    assert!(note.ends_with("--topic to get the command."), "{note}");
     assert!(command.ends_with("a --add-config retention.ms=604800000"));
     let [note, command] = &undone(2..=2, &batches[..6])[..] else {
         panic!("not one command with a note");
@@ -282,11 +282,11 @@ fn command_that_the_cluster_would_refuse_is_changed_or_left_out() {
     let few = undone_on(&[1], 1..=1, &deleted(1));
     assert_eq!(
         few,
-        ["Not undone: the topic needs 2 brokers, but 1 can take new replicas."]
+        ["Not undone: the topic needs 2 brokers, but only 1 can take new replicas."]
     );
     assert!(undone(1..=1, &deleted(9_999))[0].contains("at most 10,000 records"));
     let batches = [vec![config(configs::BROKER, "3", "max.connections", "9")]];
-    assert!(undone(0..=0, &batches)[0].contains("node 3 is no running broker"));
+    assert!(undone(0..=0, &batches)[0].contains("node 3 is not a running broker"));
     assert!(undone_on(&[3], 0..=0, &batches)[0].starts_with("kafka-configs "));
 }
 
@@ -323,7 +323,7 @@ fn no_command_harms_another_topic_or_the_eligible_leaders() {
     ];
     assert!(undone(2..=2, &batches[..3])[0].contains("--delete-config"));
     let refusal = undone(2..=2, &batches).concat();
-    assert!(refusal.contains("would clear eligible leader"), "{refusal}");
+    assert!(refusal.contains("would clear the ELR"), "{refusal}");
 
     let acl = |name: &str, id| {
         let (principal, host) = ("User:a".to_owned(), "*".to_owned());
@@ -350,7 +350,10 @@ fn no_command_harms_another_topic_or_the_eligible_leaders() {
 fn trust_in_a_disk_is_restored_only_by_a_comment() {
     let set = |value| vec![config(4, "", kraftd_core::keys::TRUSTED_DISKS, value)];
     let lines = undone(1..=1, &[set("3"), set("")]);
-    assert!(lines[0].contains("lets an empty disk lead"), "{lines:?}");
+    assert!(
+        lines[0].contains("an empty disk become leader"),
+        "{lines:?}"
+    );
     assert!(lines[1].starts_with("# kafka-configs"), "{lines:?}");
 }
 

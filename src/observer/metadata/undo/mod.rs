@@ -23,8 +23,8 @@ use crate::observer::metadata::change::{Change, ConfigChange, ConfigKind, Defini
 use crate::observer::metadata::feed::Event;
 
 /// What a user must know before running the commands.
-pub const PREFACE: &str = "Run this with sh, and BOOTSTRAP set to HOST:PORT of a broker; for TLS \
-                           or SASL, set COMMAND_CONFIG to a client's file.";
+pub const PREFACE: &str = "Run this with sh. Set BOOTSTRAP to HOST:PORT of a broker and, for TLS \
+                           or SASL, COMMAND_CONFIG to a client config file.";
 
 /// An action, or why there is none.
 type Undo = Result<Action, &'static str>;
@@ -66,7 +66,8 @@ pub fn steps<'e>(
     let step = |event: &'e Event| {
         let (mut remedies, mut notes) = (Vec::new(), Vec::new());
         if passing.has(&event.change) {
-            let note = "Not undone: the listed changes also create it; --topic has the command.";
+            let note = "Not undone: the topic was also created within the listed changes; use \
+                        --topic to get the command.";
             notes.push(note.to_owned());
             return Step {
                 event,
@@ -164,8 +165,8 @@ impl<'e> State<'_, 'e> {
             _ => Ok(vec![Err(match change {
                 Change::Partition(_) => "Kafka cannot remove partitions",
                 Change::Feature(..) => "see whether kafka-features.sh allows a downgrade",
-                _ if change.is_unknown() => "the change is unknown",
-                _ => "it is a secret",
+                _ if change.is_unknown() => "kraftd does not know this kind of change",
+                _ => "the value is a secret",
             })]),
         };
         outcome.unwrap_or_else(|reason| {
@@ -211,7 +212,8 @@ impl<'e> State<'_, 'e> {
         notes.push("The topic will be empty: its messages do not come back.".to_owned());
         if definition.was_moving {
             notes.push(
-                "It was being reassigned: it gets its old replicas, perhaps in another order."
+                "The topic was being reassigned: it gets its original replicas, perhaps in another \
+                 order."
                     .to_owned(),
             );
         }
@@ -240,8 +242,9 @@ impl<'e> State<'_, 'e> {
             format!("Not restored: only Kafka 3 allows {key}={}.", quote(value))
         }));
         let unknown = definition.unknown_keys.iter();
-        notes
-            .extend(unknown.map(|key| format!("Not restored: the key {} is unknown.", quote(key))));
+        notes.extend(
+            unknown.map(|key| format!("Not restored: the config {} is unknown.", quote(key))),
+        );
         settable
     }
 
@@ -249,7 +252,8 @@ impl<'e> State<'_, 'e> {
     fn why_not_assigned(&self, definition: &Definition) -> Option<&'static str> {
         let Some(assignment) = &definition.assignment else {
             return Some(
-                "it is too long for a command, or the partitions differ in their replicas",
+                "it is too long for a command, or the partitions have different replication \
+                 factors",
             );
         };
         let broker = |id: &str| self.now.broker(NodeId(id.parse().ok()?));

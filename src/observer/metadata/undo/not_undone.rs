@@ -11,7 +11,7 @@ const CHANGED: &str = "it has changed again since";
 pub(super) enum NotUndone {
     #[error("{CHANGED}; the ACL was {}", if *exists { "added" } else { "removed" })]
     AclChanged { exists: bool },
-    #[error("the controller keeps this list itself")]
+    #[error("the controller maintains this list itself")]
     KeptByController,
     #[error("{CHANGED}; a later topic has this name")]
     NameReused,
@@ -19,9 +19,12 @@ pub(super) enum NotUndone {
     NoActiveBroker,
     #[error("the brokers do not accept the old value")]
     OldValueRejected,
-    #[error("with eligible leader replicas, the cluster needs it")]
+    #[error("the cluster-wide min.insync.replicas cannot be removed while ELR is enabled")]
     RequiredByElr,
-    #[error("the topic needs {}, but {usable} can take new replicas", count(*needed, "broker"))]
+    #[error(
+        "the topic needs {}, but only {usable} can take new replicas",
+        count(*needed, "broker")
+    )]
     TooFewBrokers { needed: usize, usable: usize },
     #[error(
         "one request writes at most {} records. Create the topic with fewer partitions, and add \
@@ -34,8 +37,7 @@ pub(super) enum NotUndone {
     #[error("{CHANGED}; it is now {}", now.as_deref().map_or_else(|| "not set".to_owned(), quote))]
     ValueChanged { now: Option<String> },
     #[error(
-        "that would clear eligible leader replicas. Repair the partitions first; see `kraftd \
-         status`"
+        "that would clear the ELR of partitions. Repair the partitions first; see `kraftd status`"
     )]
     WouldClearElr,
     #[error("that would delete the topic and its messages")]

@@ -28,7 +28,8 @@ pub(super) fn mark(now: &Image, step: &mut Step<'_>) {
         && *target == *APART
     {
         let note = "Set CONTROLLERS to HOST:PORT of a controller; for TLS or SASL, set \
-                    CONTROLLER_CONFIG to a client's file. kraftd must lead.";
+                    CONTROLLER_CONFIG to a client config file. The active controller must be \
+                    kraftd.";
         return step.notes.push(note.to_owned());
     }
     let (resource, old) = (&change.resource, change.values.before.as_deref());
@@ -45,7 +46,7 @@ pub(super) fn mark(now: &Image, step: &mut Step<'_>) {
     {
         step.remedies.clear();
         return step.notes.push(format!(
-            "Not undone: node {id} is no running broker, so kafka-configs.sh needs \
+            "Not undone: node {id} is not a running broker, so kafka-configs.sh needs \
              --bootstrap-controller."
         ));
     }
@@ -65,9 +66,13 @@ pub(super) fn mark(now: &Image, step: &mut Step<'_>) {
 /// What this value of one of kraftd's configs does, if it turns a protection of messages off.
 fn lost_protection(key: &str, value: &str) -> Option<&'static str> {
     match key {
-        TRUSTED_DISKS => Some("lets an empty disk lead, and erase the other replicas"),
+        TRUSTED_DISKS => {
+            Some("lets a broker with an empty disk become leader, which erases the other replicas")
+        }
         PROTECTIONS if !is_true(value) => Some("turns the protections off"),
-        COMPARE_MS if value.trim() == "0" => Some("lets Kafka elect without comparing the logs"),
+        COMPARE_MS if value.trim() == "0" => {
+            Some("lets the controller elect leaders without comparing the replicas' logs")
+        }
         _ => None,
     }
 }

@@ -74,7 +74,9 @@ impl RuleFile {
         let (rules, warnings) = read(&self.path);
         let Some(rules) = rules else {
             for warning in warnings {
-                tracing::warn!("{warning}. Earlier rules stay in force until the next start");
+                tracing::warn!(
+                    "{warning}. The previous rules stay in effect until the next restart"
+                );
             }
             return;
         };
@@ -86,9 +88,9 @@ impl RuleFile {
         let was_protected = current.as_ref().is_some_and(|old| old.wants_protection);
         if rules.wants_protection && !was_protected {
             tracing::warn!(
-                "{} now requires TLS or a login, which kraftd does not offer on the agent's port. \
-                 The port stays open until the next start, and is closed afterwards. Let \
-                 Prometheus scrape an address that you set in kraftd.http.listener",
+                "{} now requires TLS or authentication, which kraftd does not support on the JMX \
+                 exporter's port. The port stays open until the next restart, and is closed \
+                 afterwards. Set kraftd.http.listener, and let Prometheus scrape that address",
                 quote(&self.path.to_string_lossy())
             );
         }

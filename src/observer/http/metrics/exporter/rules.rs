@@ -64,7 +64,7 @@ impl fmt::Display for FileError {
         match self {
             Self::Unreadable(error) => error.fmt(f),
             Self::Yaml(error) => error.fmt(f),
-            Self::NoMap => f.write_str("it is no YAML map with keys such as `rules`"),
+            Self::NoMap => f.write_str("it is not a YAML map with keys such as `rules`"),
             Self::TooManyRules => write!(f, "it has more than {RULES_MAX} rules"),
         }
     }
@@ -98,12 +98,14 @@ impl fmt::Display for SkippedRule {
             "the JMX exporter's rule {number} (\"{pattern}\") is skipped: "
         )?;
         match &self.error {
-            RuleError::NoMap => f.write_str("it is no YAML map with keys such as `pattern`"),
+            RuleError::NoMap => f.write_str("it is not a YAML map with keys such as `pattern`"),
             RuleError::Syntax(error) => error.fmt(f),
             RuleError::TooLarge => {
                 write!(f, "its pattern needs over {} KiB", PATTERN_BYTES_MAX >> 10)
             }
-            RuleError::Reference(text) => write!(f, "\"{}\" names no group", quote(text)),
+            RuleError::Reference(text) => {
+                write!(f, "\"{}\" refers to no capture group", quote(text))
+            }
             RuleError::Invalid(field) => write!(f, "its {field} is invalid"),
         }
     }

@@ -65,13 +65,19 @@ fn each_rule_that_cannot_be_applied_gets_one_warning() {
             "needs over 256 KiB",
         ),
         ("{pattern: 'a++', name: a}", "possessive"),
-        ("{pattern: 'Size', name: '${missing}'}", "names no group"),
-        ("{pattern: '(Size)', name: 'a_$2'}", "names no group"),
+        (
+            "{pattern: 'Size', name: '${missing}'}",
+            "refers to no capture group",
+        ),
+        (
+            "{pattern: '(Size)', name: 'a_$2'}",
+            "refers to no capture group",
+        ),
         (
             "{pattern: 'Size', name: a, valueFactor: half}",
             "valueFactor",
         ),
-        ("just a text", "no YAML map"),
+        ("just a text", "not a YAML map"),
     ] {
         let files = Files::new(&format!("rules:\n- {rule}\n{GOOD_RULE}"), "");
         assert_eq!(files.warnings.len(), 1, "{rule}");
@@ -97,7 +103,7 @@ fn pattern_that_would_backtrack_without_end_is_applied() {
 fn unusable_file_gets_one_warning() {
     for (text, words) in [
         ("rules:\n- a: 1\n   b: [".to_owned(), "line 3"),
-        ("a text".to_owned(), "no YAML map"),
+        ("a text".to_owned(), "not a YAML map"),
         ("#".repeat(2 << 20), "larger than 1048576 bytes"),
         (
             format!("rules:\n{}", GOOD_RULE.repeat(1_001)),
