@@ -41,6 +41,7 @@ mod scope;
 mod slips;
 mod source;
 mod unknown;
+mod unresolved;
 mod unused;
 mod values;
 pub mod voters;
@@ -106,7 +107,7 @@ impl Reviewed {
     pub fn finish(self) -> Result<Loaded, Vec<Finding>> {
         let mut findings = self.findings;
         if let Some(config) = &self.config {
-            providers::drop_consequences(&mut findings, config);
+            unresolved::drop_consequences(&mut findings, config);
         }
         self.origins.locate(&mut findings);
 

@@ -292,7 +292,7 @@ impl ClientConfig {
     pub fn check(&self, of_files: Vec<Finding>) -> Result<Vec<Finding>, ClientConfigError> {
         let mut findings = self.refusals.clone();
         super::finding::add_further(&mut findings, of_files);
-        providers::drop_consequences(&mut findings, &self.replica);
+        super::unresolved::drop_consequences(&mut findings, &self.replica);
         self.replica.provided.hide(&mut findings);
         self.origins.locate(&mut findings);
 
