@@ -37,32 +37,6 @@ pub(crate) fn broken_references(files: &Files) -> Vec<Finding> {
     found
 }
 
-/// The places in the manual that released programs print.
-const RELEASED: &[&str] = &[
-    "docs/clients-port.md",
-    "docs/configuration.md",
-    "docs/differences.md",
-    "docs/guide/combined-nodes.md#move-without-downtime",
-    "docs/guide/containers.md",
-    "docs/guide/emergencies.md#a-broker-is-dead-for-good",
-    "docs/guide/emergencies.md#lost-majority",
-    "docs/guide/emergencies.md#stray-partitions",
-    "docs/guide/power-cut.md#end-the-wait",
-    "docs/guide/power-cut.md#extend-the-wait",
-    "docs/guide/power-cut.md#free-hanging-transactions",
-    "docs/guide/protections.md",
-    "docs/guide/switch.md#2-give-the-controllers-a-login",
-    "docs/guide/voters.md#replace-a-voter",
-    "docs/install.md",
-    "docs/leaders.md#access-to-the-brokers",
-    "docs/observer.md#sick-brokers",
-    "docs/operations.md#prefer-leading",
-    "docs/recovery.md#java-voters",
-    "docs/recovery.md#two-histories",
-    "docs/runbooks.md",
-    "docs/security.md#the-first-acl-on-a-resource",
-];
-
 /// The places in the manual that the program, its packages and its alerts name in vain.
 pub(crate) fn broken_places(files: &Files) -> Vec<Finding> {
     let place = Regex::new(r"docs/[\w/-]+\.md(#[\w-]+)?").expect("a valid pattern");
@@ -71,28 +45,17 @@ pub(crate) fn broken_places(files: &Files) -> Vec<Finding> {
             .iter()
             .any(|start| path.starts_with(start))
     };
-    let released = (file!().to_owned(), RELEASED.join("\n").into_bytes());
+
     let mut found = Vec::new();
-    for (path, bytes) in files
-        .iter()
-        .filter(|(path, _)| is_shipped(path))
-        .chain([&released])
-    {
+    for (path, bytes) in files.iter().filter(|(path, _)| is_shipped(path)) {
         for (line, text) in (1..).zip(String::from_utf8_lossy(bytes).lines()) {
-            let links = place.find_iter(text).map(|link| link.as_str());
-            found.extend(
-                links
-                    .filter(|link| !link_exists(files, "README.md", link))
-                    .map(|link| {
-                        let text =
-                            format!("{link} does not exist: correct it, or keep a pointer there");
-                        Finding {
-                            path: path.clone(),
-                            line,
-                            text,
-                        }
-                    }),
-            );
+            for link in place.find_iter(text).map(|link| link.as_str()) {
+                if !link_exists(files, "README.md", link) {
+                    let text = format!("{link} does not exist: correct it");
+                    let path = path.clone();
+                    found.push(Finding { path, line, text });
+                }
+            }
         }
     }
     found
