@@ -5,6 +5,7 @@ mod first_run;
 mod history;
 mod listeners;
 mod loggers;
+mod new_cluster;
 mod observer;
 mod quorum_command;
 mod quorum_tools;
