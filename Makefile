@@ -349,7 +349,7 @@ mutants: cargo cargo-mutants $(TASKS) ## the share of random mutants that tests 
 	@$(TASKS) mutants $(or $(COUNT),150) $(SEED)
 
 .PHONY: fixtures
-fixtures: java ## record fixtures/ again from real Kafka processes (WHAT=storage|answers|quotas|directories|full|batches|traffic|quorum|records|config|levels|authorizer|oauth|tls|secure|log-ends|diverged|mistakes|manifest)
+fixtures: java ## record fixtures/ again from real Kafka processes (WHAT=storage|answers|quotas|directories|full|example|batches|traffic|quorum|records|config|levels|authorizer|oauth|tls|secure|log-ends|diverged|mistakes|manifest)
 	compat/record.sh $(WHAT)
 
 .PHONY: release-diff
@@ -374,7 +374,8 @@ models: sim-short
 promise-programs: $(TASKS)
 	@$(TASKS) stages $(if $(T),,patch-applies all-features) promise-build
 promise-jars: java
-	compat/jars.sh $(REFERENCE) 3.9.2 4.0.2 4.1.2 4.2.1 4.3.1 exporter-0.20.0 exporter-1.0.1
+	compat/jars.sh $(REFERENCE) 3.9.2 4.0.2 4.1.2 4.2.1 4.3.1 shell-3.9.2 shell-4.4.0 \
+	  exporter-0.20.0 exporter-1.0.1
 	compat/classes.sh $(KAFKA)
 promise-scenes:
 	unshare --map-root-user --mount cargo test --test compat-promises -- --test-threads=$(COMPAT_THREADS) $(T)

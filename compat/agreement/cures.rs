@@ -8,11 +8,11 @@ use super::messages::{Messages, SHORT_RETENTION};
 use crate::harness::{Block, Ended, Kind, OLDEST, block, release, until, until_ok};
 
 const BROKER: i32 = 11;
-const PAGE: &str = "inherited-settings.md";
-const LIST: Block = block(PAGE, "Find an inherited setting", 0);
-const COMPARE: Block = block(PAGE, "Find an inherited setting", 1);
-const DEFAULTS: Block = block(PAGE, "Remove an inherited setting", 0);
-const CURE: Block = block(PAGE, "Remove an inherited setting", 1);
+const PAGE: &str = "inherited-configs.md";
+const LIST: Block = block(PAGE, "Find an inherited config", 0);
+const COMPARE: Block = block(PAGE, "Find an inherited config", 1);
+const DEFAULTS: Block = block(PAGE, "Remove an inherited config", 0);
+const CURE: Block = block(PAGE, "Remove an inherited config", 1);
 /// Stands for the hour between two snapshots.
 const SNAPSHOTS: &str = "metadata.log.max.snapshot.interval.ms=2000";
 
@@ -29,7 +29,7 @@ fn command(cluster: &Compared, script: &str, variables: &[(&str, &str)]) -> Ende
     let broker = cluster.address(BROKER);
     let common = [
         ("BROKER", &*broker),
-        ("BROKER_LOGIN", "/dev/null"),
+        ("BROKER_CLIENT_CONFIG", "/dev/null"),
         ("KEYS", "retention.ms"),
         ("CONFIGS", "retention.ms=-1"),
     ];

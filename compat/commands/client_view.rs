@@ -214,7 +214,7 @@ impl Guarded {
 
     fn lose_nodes(&mut self) {
         // The notes of a plan have no keys.
-        let warns = |notes: &str| notes.contains("hidden topics");
+        let warns = |notes: &str| notes.contains("topics that this principal may not describe");
         let words = "plan --topic single --replication-factor 2";
         let plan = self.as_reader(words, 0, |_, notes| warns(notes));
         let lists = items(&plan["partitions"]).map(|partition| &partition["replicas"]);

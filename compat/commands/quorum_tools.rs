@@ -245,7 +245,7 @@ fn broker_is_rejected_as_a_voter() {
     let broker_dir = cluster.log_dir(100);
     for (id, address, reason) in [
         (100, &controller, "is registered as a broker"),
-        (7, &broker, "its endpoint is no controller listener"),
+        (7, &broker, "its endpoint is not a controller listener"),
     ] {
         let file = cluster.path("mistake.properties");
         let text = format!(

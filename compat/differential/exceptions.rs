@@ -1,4 +1,4 @@
-//! Recognizes the exceptions of `docs/differences.md` that requests alone can cause: a replica
+//! Recognizes the exceptions of `docs/protection-rules.md` that requests alone can cause: a replica
 //! returns on a new disk, or an election is doubtful.
 
 use kraftd_core::image::{FoundPartition, Image};

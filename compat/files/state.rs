@@ -38,7 +38,7 @@ enum Listed {
 
 type Met = BTreeSet<Listed>;
 
-/// The newest published shell, which supports levels up to 4.3-IV0.
+/// This shell supports levels up to 4.3-IV0.
 const SHELL: &str = "shell-4.3.1";
 const LEVELS_BEYOND_SHELL: [&str; 4] = ["4.4-IV0", "4.4-IV1", "4.4-IV2", "4.5-IV0"];
 

@@ -198,7 +198,7 @@ fn entry_refused_when_the_library_has_no_key_for_it() {
         (keytab.clone(), "has no principal"),
         (
             format!("{keytab} principal=x serviceName=y"),
-            "another serviceName",
+            "a serviceName that differs",
         ),
     ] {
         let scope = scope("").with([(JAAS.to_owned(), format!("{MODULE} {options};"))]);

@@ -231,7 +231,7 @@ impl<'a> Operator<'a> {
         }
     }
 
-    /// "Two histories" in docs/recovery.md.
+    /// "Conflicting metadata logs" in docs/recovery.md.
     fn keep_history(&mut self, commands: &[String]) {
         let holder = |command: &str| command.rsplit([' ', '@']).nth(1)?.parse().ok();
         let mut offers = commands.iter();

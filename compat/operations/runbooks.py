@@ -16,13 +16,13 @@ from harness import CLUSTER_ID, KAFKA, ROOT, TARGET, Client, blocks, configure, 
 from harness import broker_defaults, run, sh, start, stop, until
 
 # deployments.py runs those of install.md, and the tests in Rust the others.
-ELSEWHERE = "install.md", "power-cut.md", "inherited-settings.md", "inspect.md"
+ELSEWHERE = "install.md", "power-cut.md", "inherited-configs.md", "inspect.md", "new-cluster.md"
 PAGES = [page for page in (ROOT / "docs/guide").glob("*.md") if page.name not in ELSEWHERE]
 BLOCKS = {key: block for page in PAGES for key, block in blocks(page).items()}
 RELEASE = KAFKA.rsplit(".", 1)[0]
 if RELEASE == "3.9":
-    del BLOCKS["Move without downtime", 0], BLOCKS["Move without downtime", 1]
-REPLACE, SWITCH = "1. Replace the controllers", "2. Give the controllers a login"
+    del BLOCKS["Make a static quorum dynamic", 0], BLOCKS["Remove a voter", 1]
+REPLACE, SWITCH = "1. Replace the controllers", "2. Turn the protections on"
 CALM, PROTECTED = (REPLACE, 2), (SWITCH, 2)
 AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 executed = set()
@@ -82,7 +82,7 @@ class Node:
         """Runs a block of the page on this node."""
         print(f"  node {self.id}: {heading} ({number})", flush=True)
         executed.add((heading, number))
-        variables = dict(CONTROLLER_LOGIN=os.devnull, BROKER_LOGIN=os.devnull) | variables
+        variables = dict(CONTROLLER_CLIENT_CONFIG=os.devnull, BROKER_CLIENT_CONFIG=os.devnull) | variables
         if not Path(os.environ["KRAFTD_PROFILES"]).exists() and heading != "Save a profile":
             variables["KRAFTD_BOOTSTRAP_CONTROLLER"] = addresses(self.quorum)
         return sh(
@@ -111,7 +111,7 @@ def migration():
     client("create before")
     client("produce before a")
     if is_static:
-        combined.step("Move without downtime")
+        combined.step("Make a static quorum dynamic")
     stop(combined.process)
     combined.configure([combined, *new]).start()
     for node in new:
@@ -122,7 +122,7 @@ def migration():
     combined.roles = "broker"
     combined.configure(new).start()
     if RELEASE != "3.9":
-        combined.step("Move without downtime", 1)
+        combined.step("Remove a voter", 1)
     node = new[0]
     for java in [True, False]:
         if java:
@@ -274,7 +274,7 @@ def secured_cluster(more=()):
     secure(nodes, brokers, more)
     for node in nodes + brokers:
         node.start(java=True)
-    given = {"CONTROLLER_LOGIN": "controllers.properties", "BROKER_LOGIN": "admin.properties",
+    given = {"CONTROLLER_CLIENT_CONFIG": "controllers.properties", "BROKER_CLIENT_CONFIG": "admin.properties",
              "BROKER": ",".join(it.broker for it in brokers)}
     until("the brokers", lambda: all("Server started" in Path(f"{it.id}.log").read_text() for it in brokers))
     at = f"--bootstrap-server {given['BROKER']} --command-config admin.properties"
@@ -300,9 +300,9 @@ def switch(nodes, given, at):
 
     for node in nodes:
         with open(node.config, "a") as file:
-            file.write(mode.replace("127.0.0.1:9404", node.http))
-        assert "Java's partition elections" in node.step(REPLACE, 1).splitlines()[-1]
-    roll(lambda: "All voters have Java's" in sh("kraftd protections", None))
+            file.write(mode)
+        assert "the protections off" in node.step(REPLACE, 1).splitlines()[-1]
+    roll(lambda: "All voters have the protections off" in sh("kraftd protections", None))
     print(first.step(REPLACE, 3))
     answers = [sh("kraftd status --json"), sh(
         f"kraftd status --json --bootstrap-controller {addresses(nodes)} --command-config controllers.properties")]
@@ -319,7 +319,7 @@ def switch(nodes, given, at):
     for node in nodes:
         file = Path(node.config)
         file.write_text(file.read_text().replace(mode.splitlines()[0], "") + here(keys))
-    assert "rejected it" in first.step(SWITCH, 1, code=2)
+    assert "rejected the controller" in first.step(SWITCH, 1, code=2)
     first.step(SWITCH, SECRET="hunter3", **given)
 
     def try_login():
@@ -406,7 +406,7 @@ def secured_switch():
                              "--operation DescribeConfigs --topic '*'",
                              "--operation Read --topic '*'"], added
     for number, state in enumerate(["unused", "on"]):
-        first.step("Java's partition elections", number, **given)
+        first.step("Turn the protections off", number, **given)
         assert json.loads(sh("kraftd protections --json", None))["state"] != ["on", "unused"][number]
         until(state, lambda: json.loads(sh("kraftd protections --json", None))["state"] == state)
         until("the reports", lambda: re.search("sick-report +on +on +on", sh("kraftd protections", None)))
@@ -583,8 +583,11 @@ class Disaster:
         self.kill()
         node = Node(4)
         self.nodes = [node.configure([node], self.is_static)]
-        node.step("Restore a backup", BACKUP="backup", VOTERS=voters([node]))
+        variables = {"BACKUP": "backup", "VOTERS": voters([node]), "OTHER": self.broker.dir}
+        for number in [0, 1, 2]:
+            node.step("Restore a backup", number, NEW="restored", FOLDER="restored", **variables)
         self.resume("[kept]", java=4)
+        node.step("Restore a backup", 3)
 
 
 def dynamic_disaster():

@@ -149,7 +149,7 @@ fn each_failure_of_the_secret_provider_is_one_sentence() {
             own,
             "KUBERNETES_CERTS_CA_FILE",
             &other_ca,
-            "cannot use the API server",
+            "cannot use the Kubernetes API server",
         ),
     ] {
         fs::write(&config, text.replace(own, secret)).expect("a writable directory");

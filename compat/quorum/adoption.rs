@@ -189,7 +189,7 @@ impl Loaded {
         // The last line of a key counts.
         self.add_to_controllers(&line);
         self.spawn_as(OWN, Kind::Kraftd);
-        self[OWN].until_says(&format!("acts with {line}"));
+        self[OWN].until_says(&format!("now uses {line}"));
         self.until_caught_up();
     }
 
@@ -209,7 +209,7 @@ impl Loaded {
     fn override_the_file(&mut self) {
         self.configs(&["--alter", "--add-config", "kraftd.leadership=prefer"]);
         self.restart_with("avoid");
-        self[OWN].until_says("overrides \"avoid\" in the file");
+        self[OWN].until_says("overrides \"avoid\" in this node's server.properties");
         self.until_led(&[2, 3]);
         self.until_more_work(1);
     }

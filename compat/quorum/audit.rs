@@ -12,7 +12,7 @@ use crate::harness::{Driver, Kind, Server, kraftd, run, until};
 
 /// Turns the records on; Java ignores the key.
 pub(crate) const AUDIT_RECORDS: &str = "kraftd.audit.records=true";
-/// The newest published shell, which supports levels up to 4.3-IV0.
+/// This shell supports levels up to 4.3-IV0.
 const SHELL: &str = "shell-4.3.1";
 const OBSERVER: &str = "observer";
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::{JAVA, Loaded};
 use crate::harness::{Builder, Cluster, JAVA_STARTED, Kind, Voters, is_full, rows, run, until};
 
-pub(super) const RECOVERING: &str = "This node recovers before it votes again";
+pub(super) const RECOVERING: &str = "This node must recover before it votes again";
 pub(super) const RECOVERED: &str = "Recovery complete";
 /// A jump leads to the seconds since 2025, which are more than those of one year.
 pub(super) const JUMPED: i32 = 365 * 24 * 3_600;

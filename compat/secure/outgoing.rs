@@ -32,8 +32,8 @@ const MISFITS: [Misfit; 7] = [
         protocol: "SSL",
         lines: &[KEY, "ssl.truststore.location=DIR/other-ca.pem"],
         log: [
-            "the server's certificate (CN=server,O=kraftd) is not signed by a CA in the trust \
-             store",
+            "the server's certificate (CN=server,O=kraftd) is not signed by a CA in the \
+             truststore",
             TLS_FAILED,
         ],
     },
@@ -84,7 +84,8 @@ const MISFITS: [Misfit; 7] = [
         protocol: "SASL_PLAINTEXT",
         lines: &[PLAIN, WRONG_PASSWORD],
         log: [
-            "the login with PLAIN was refused: Authentication failed: Invalid username or password",
+            "authentication with PLAIN was refused: Authentication failed: Invalid username or \
+             password",
             "Authentication failed: Invalid username or password",
         ],
     },

@@ -31,8 +31,8 @@ impl Trial {
             .env("KRAFTD_PROFILES", cluster.path("profiles"))
             .env("CONTROLLERS", cluster.quorum_addresses(&self.voters))
             .env("BROKER", cluster.addresses(&self.brokers))
-            .env("CONTROLLER_LOGIN", controller_login)
-            .env("BROKER_LOGIN", self.broker_login(ADMIN))
+            .env("CONTROLLER_CLIENT_CONFIG", controller_login)
+            .env("BROKER_CLIENT_CONFIG", self.broker_login(ADMIN))
             .env("CONFIG", cluster.config_path(id))
             .env("DIR", cluster.log_dir(id))
             .envs(

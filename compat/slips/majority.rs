@@ -144,7 +144,7 @@ pub(super) fn older_copy_chosen() -> Trial {
     trial.kill(&[BROKER]);
     FIRST_TRY.write(&mut trial).expect("new directories");
     let answer = FIRST_TRY.apply(&mut trial, &CONTROLLERS);
-    if trial.refuses(&answer, "run it again with that copy") {
+    if trial.refuses(&answer, "again with the newer copy") {
         Recovery::cure(&mut trial, BROKER);
     }
     start(&mut trial);

@@ -9,7 +9,7 @@ use super::short_stop::{Move, until_later_epoch};
 use super::trial::{Trial, copy};
 use crate::harness::{OLDEST, Voters, release};
 
-const UNREGISTER: Block = block("combined-nodes.md", "Move without downtime", 1);
+const UNREGISTER: Block = block("voters.md", "Remove a voter", 1);
 
 const NODE: i32 = BROKERS[0];
 /// The last words of a Java broker.

@@ -11,7 +11,7 @@ use crate::harness::security::password;
 use crate::harness::{Kind, Voters};
 
 const STEP_1: &str = "1. Replace the controllers";
-const STEP_2: &str = "2. Give the controllers a login";
+const STEP_2: &str = "2. Turn the protections on";
 const CHECKLIST: Block = block("switch.md", STEP_1, 0);
 const CHECK: Block = block("switch.md", STEP_1, 1);
 const CALM: Block = block("switch.md", STEP_1, 2);

@@ -1,4 +1,4 @@
-//! The table of surviving messages in docs/leaders.md. Each scene is a topic of one cluster.
+//! The table of surviving messages in docs/performance.md. Each scene is a topic of one cluster.
 
 use super::play;
 use super::steps::Step::{self, *};
@@ -35,7 +35,7 @@ const STEPS: &[Step] = &[
 /// `column` is that of Java's controller; kraftd's follows it.
 fn check_table(release: Release, column: usize) {
     let outcomes = play(1, release, STEPS);
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/leaders.md"));
+    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/performance.md"));
     let page = page.expect("the page");
     let mut rows = page
         .lines()

@@ -38,7 +38,7 @@ fn opt_out_during_a_hold_erases_nothing() {
     ]);
 }
 
-/// The wait for the other replica is an exception that docs/differences.md lists.
+/// The wait for the other replica is an exception that docs/protection-rules.md lists.
 #[runs::in_own_target]
 #[rustfmt::skip]
 fn last_replica_in_sync_returns_on_a_copied_disk() {

@@ -170,7 +170,7 @@ fn hints_for_directories_not_printed_for_files() {
     node.format(CLUSTER, &["--standalone"]).assert(0, "");
     let name = "00000000000000000000-0000000000.checkpoint";
     let path = one.join("__cluster_metadata-0").join(name);
-    output(&["state", one.to_str().unwrap()]).assert(0, "name that file to see it");
+    output(&["state", one.to_str().unwrap()]).assert(0, "pass the path of that file to see it");
     let state = output(&["state", path.to_str().unwrap()]);
     assert_eq!(state.assert(0, "").err, "");
     assert!(state.out.contains("features"), "{state:?}");
@@ -201,7 +201,7 @@ fn wrong_usage_answered_with_a_suggestion() {
             2,
             "similar: TOPIC_RECORD",
         ),
-        (&["dump", source, "--type", "zzz"], 2, "there are "),
+        (&["dump", source, "--type", "zzz"], 2, "valid types: "),
         (&["-daemon", "f"], 2, "stays in the foreground"),
         (&["stat", "x"], 2, "did you mean the command 'state'?"),
         (&["stat"], 1, "did you mean the command 'state'?"),
@@ -377,7 +377,10 @@ fn diff_of_two_clusters_prints_a_warning() {
         fs::write(node.path("meta.properties"), text).unwrap();
         node
     });
-    output(&["diff", one.root(), other.root()]).assert(0, "two clusters");
+    output(&["diff", one.root(), other.root()]).assert(0, "different clusters");
     let same = output(&["diff", one.root(), one.root()]);
-    assert!(!same.assert(0, "").err.contains("two clusters"), "{same:?}");
+    assert!(
+        !same.assert(0, "").err.contains("different clusters"),
+        "{same:?}"
+    );
 }

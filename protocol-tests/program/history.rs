@@ -46,8 +46,11 @@ fn commands_reach_back_across_snapshots_of_a_cluster() {
     for (line, end) in lines.iter().zip(["set to 1", "1 -> 2", "2 -> 3"]) {
         assert!(line.ends_with(&format!("broker 1: {KEY} {end}")), "{text}");
     }
-    assert!(lines[3].starts_with("Who made a change is recorded only by"));
-    assert!(lines[4].ends_with("(offset 0). That is later than --since."));
+    assert!(lines[3].starts_with("Only kraftd controllers with kraftd.audit.records=true"));
+    assert!(
+        lines[4]
+            .ends_with("(offset 0). That is later than --since, so earlier changes are unknown.")
+    );
     assert!(stdout(&["history", &cluster, "--topic=typo"]).starts_with("There is no topic 'typo'"));
     let offset = |at: usize| {
         lines[at]
@@ -123,7 +126,7 @@ fn first_mistakes_get_an_answer_or_a_hint() {
         assert_eq!(stdout(&["state", dir, name]), whole);
         assert_eq!(stdout(&["state", dir, &format!("topics/{name}")]), whole);
         let configs = stdout(&["state", dir, &format!("configs/TOPIC:{name}")]);
-        plain += usize::from(configs.ends_with("has no overrides.\n"));
+        plain += usize::from(configs.ends_with("has no config overrides.\n"));
         let diff = stdout(&["diff", dir, "--from=0", "--topic", name]);
         let mut paths = diff.lines().filter(|it| it.starts_with("+ topics/"));
         assert!(paths.next().unwrap().contains(name) && paths.next().is_none());

@@ -108,7 +108,7 @@ fn kraftd_never_takes_itself_for_the_real_jvm() {
     let machine = Machine::new();
     let java = || machine.java(&["own"], "-version");
     run(&mut java()).assert(127, "PATH has no other java: set KRAFTD_JAVA_HOME");
-    run(java().env("KRAFTD_JAVA_HOME", "own")).assert(127, "KRAFTD_JAVA_HOME names kraftd");
+    run(java().env("KRAFTD_JAVA_HOME", "own")).assert(127, "KRAFTD_JAVA_HOME points to kraftd");
     run(java().env("KRAFTD_JAVA_HOME", "real")).assert(7, "");
     // The wrapper comes back to kraftd by a path that kraftd does not recognise.
     let wrapper = [
@@ -135,7 +135,7 @@ fn controller_runs_in_this_process_with_the_port_of_the_exporter() {
     let node = serve(&mut machine.java(&[], &words));
     assert!(
         node.output
-            .await_line("in the place of Java")
+            .await_line("instead of the Java controller")
             .contains("tuning, -Dother ")
     );
     // What kafka-server-stop.sh looks for.
@@ -187,7 +187,7 @@ fn series_of_a_rule_replace_only_the_metrics_of_their_name() {
     let log = node.stop_with_log();
     for words in [
         "rule 1 (",
-        "jmxremote.port=1: stays closed",
+        "jmxremote.port=1: is not opened",
         "now requires TLS",
     ] {
         let lines = Vec::from_iter(log.lines().filter(|line| line.contains(words)));

@@ -221,7 +221,7 @@ impl Quorum {
     /// Waits until the node reports what its recovery needs, and checks that no node leads.
     #[track_caller]
     fn assert_waits(&self, id: usize, absent: usize) {
-        self.await_line(id, "Recovery waits for the other voters: no answer from");
+        self.await_line(id, "Recovery waits for the other voters: no response from");
         let address = format!("at {HOST}:{}", self.nodes[&absent].port);
         assert!(self.log(id).contains(&address), "{}", self.logs());
         assert!(self.describe().is_none(), "{}", self.logs());
@@ -369,7 +369,7 @@ fn two_of_three_voters_lead_after_a_format_before_each_start() {
         quorum.block(broker);
         for id in ids {
             let log = quorum.log(*id);
-            assert!(!log.contains("recovers before"), "{log}");
+            assert!(!log.contains("must recover before"), "{log}");
         }
     }
 }
@@ -537,7 +537,7 @@ fn two_histories_outlast_restarts_until_the_option_keeps_the_old_one() {
     let choices = quorum.choices("quorum");
     quorum.kill(&[1, 2, 3]);
     let fsck = output(&["fsck", quorum.nodes[&2].root()]);
-    assert!(fsck.out.contains("different histories"), "{fsck:?}");
+    assert!(fsck.out.contains("conflicting metadata logs"), "{fsck:?}");
     // The value of another incident.
     quorum.start(&[1, 2, 3], &["--keep-history", "1@1"]);
     assert_eq!(quorum.choices("quorum"), choices);

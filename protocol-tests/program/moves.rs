@@ -165,7 +165,8 @@ fn dry_run_checks_the_files_alone_and_writes_nothing() {
 #[test]
 fn broker_keeps_its_identity_and_gets_the_new_log_and_file() {
     let site = Site::new();
-    site.write("new").assert(0, "shows no stop of broker 1");
+    site.write("new")
+        .assert(0, "records no shutdown of broker 1");
     assert_eq!(mode(site.path("new/node-1/server.properties")), 0o600);
     let (identity, old_mode) = (site.identity(), mode(site.node.path("server.properties")));
     // An interrupted run has left half a log and half a file.
@@ -215,7 +216,7 @@ fn later_edit_is_named_and_a_new_secret_stays_private() {
         ended
             .assert(0, "")
             .out
-            .contains("other values for num.io.threads."),
+            .contains("different values for num.io.threads."),
         "{ended:?}"
     );
     assert_eq!(mode(file), 0o600);
@@ -245,7 +246,7 @@ fn recovery_from_an_older_copy_needs_consent() {
     let voter = Node::on(site.ports[0]);
     voter.configure_as(11, AUTHORIZER);
     let words = format!("apply new/node-11 {}", voter.config);
-    site.kraftd(&words).assert(1, "has found a newer copy");
+    site.kraftd(&words).assert(1, "found a newer copy");
     site.kraftd(&format!("{words} --accept-loss")).assert(0, "");
 }
 
@@ -275,9 +276,9 @@ fn folder_of_another_node_or_place_is_refused() {
     let (before, file) = (content(site.node.path("")), &site.node.config);
     for (words, text) in [
         (format!("new {file}"), "NEW_DIR/node-11"),
-        (format!("old {file}"), "no complete folder"),
-        (format!("new/node-11 {file}"), "is the file of node 1"),
-        (format!("new/node-1 {file}.typo"), "not the present file"),
+        (format!("old {file}"), "not a complete folder"),
+        (format!("new/node-11 {file}"), "is the config of node 1"),
+        (format!("new/node-1 {file}.typo"), "not the current config"),
     ] {
         site.kraftd(&format!("apply {words}")).assert(1, text);
     }
@@ -331,7 +332,7 @@ fn voter_of_a_second_run_exits_and_the_way_back_keeps_the_directory() {
     }
     let mut voters = [11, 12].map(|id| site.start(id));
     let mut late = site.start(13);
-    late.until_says("from another run");
+    late.until_says("from a different run");
     assert_eq!(late.until_ends().code(), Some(1));
     site.apply("second", 11, "").assert(1, "is in use");
     site.apply("first", 13, "").assert(0, "");
@@ -348,7 +349,7 @@ fn voter_of_a_second_run_exits_and_the_way_back_keeps_the_directory() {
             "move {copies} --config {files} --voters 1@localhost:{port} --to back"
         ))
     };
-    back("data-11 data-12 data-13").assert(1, "also name the directories of these brokers: 1");
+    back("data-11 data-12 data-13").assert(1, "also pass the log directories of these brokers: 1");
     back(&format!("data-11 data-12 data-13 {}", site.node.root())).assert(0, "");
     site.apply("back", 1, "").assert(0, "");
     assert_eq!(site.identity(), identity);

@@ -154,7 +154,7 @@ fn unknown_record_is_reported_and_replication_continues() {
         observer.next("unknown")["after"]["reason"],
         "unknown metadata record type 99"
     );
-    observer.await_line("the view is incomplete");
+    observer.await_line("view of the metadata is incomplete");
     set(&controller, 2);
     assert_eq!(observer.next("config")["after"], "2");
     observer.server.signal(Signal::USR1);
@@ -184,7 +184,7 @@ fn file_of_a_node_gives_neither_its_id_nor_its_directory() {
     ] {
         run(&mut observe(file, dir)).assert(1, "belongs to the broker");
     }
-    run(&mut observe(file, root.path())).assert(1, "no observer wrote");
+    run(&mut observe(file, root.path())).assert(1, "did not write");
     run(observe(file, &own).arg("--override=node.id=1")).assert(1, "has no effect");
     let observer = Observer::start(observe(file, &own).arg("--from=-1"));
     observer.await_line("as node.id=20");

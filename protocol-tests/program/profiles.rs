@@ -105,11 +105,11 @@ fn mistake_is_refused_by_file_line_and_key_without_a_secret() {
         ),
         (
             "security.protocol=SSL\\\nssl.key.password=hunter2".to_owned(),
-            "line 4: security.protocol goes on with another setting",
+            "line 4: the value of security.protocol contains another property",
         ),
         (
             "client.id=a ssl.key.password=hunter2".to_owned(),
-            "line 4: client.id goes on",
+            "line 4: the value of client.id contains another property",
         ),
         (
             "kraftd.ignor=few-voters".to_owned(),
@@ -121,7 +121,7 @@ fn mistake_is_refused_by_file_line_and_key_without_a_secret() {
         ),
         (
             "bootstrap.controllers=a:1".to_owned(),
-            "line 4: bootstrap.controllers belongs in the other",
+            "line 4: bootstrap.controllers belongs in the profile's other",
         ),
         (
             "bootstrap.servers=localhost".to_owned(),
@@ -129,7 +129,7 @@ fn mistake_is_refused_by_file_line_and_key_without_a_secret() {
         ),
         (
             format!("{sasl}\n{JAAS}\n  hunter2"),
-            "line 7: is no setting",
+            "line 7: this line is not a property",
         ),
         (
             format!("{sasl}\n{JAAS} \\ \n  password=hunter2;"),
@@ -203,6 +203,6 @@ fn second_save_names_the_rules_that_it_drops() {
     fs::write(home.path().join("login"), "kraftd.ignore=few-voters").unwrap();
     assert_eq!(save("--command-config login --ignore rack-loss").err, "");
     let ended = save("--ignore rack-loss");
-    ended.assert(0, "no longer accepts few-voters");
+    ended.assert(0, "no longer ignores few-voters");
     assert!(!ended.err.contains("rack-loss"), "{ended:?}");
 }

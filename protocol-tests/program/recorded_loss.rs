@@ -13,7 +13,7 @@ fn record_loss() -> Node {
     });
     let voters = "controller.quorum.voters=2@localhost:1,3@localhost:2,1@localhost";
     node.configure(&format!("{voters}:{}", node.port));
-    node.run_until("recovers before");
+    node.run_until("must recover before");
     node
 }
 
@@ -34,7 +34,7 @@ fn recorded_loss_is_reported_also_for_a_copy() {
         let report = run_in(&dir, 0, &format!("{recover} --dry-run --json"));
         assert!(report.contains(&note), "{report}");
         let report = run_in(&dir, 0, &recover);
-        for text in [&note, "WARNING: the source lacks", "still runs DELETES"] {
+        for text in [&note, "WARNING: the source lacks", "running broker DELETES"] {
             assert!(report.contains(text), "{report}");
         }
         run_in(&dir, 0, &format!("backup new-{source} file-{source}"));

@@ -190,7 +190,7 @@ fn mistakes_rejected_before_any_write() {
         ("new --voters 1@:1", 2, "ID@HOST:PORT"),
         ("new --set-endpoint 7=a:1", 1, "not a voter"),
         ("new --listener OTHER", 1, "no known address"),
-        ("new --cluster-id other", 1, "is of cluster"),
+        ("new --cluster-id other", 1, "belongs to cluster"),
     ] {
         let error = run_in(&dir, code, &format!("recover old --to {options}"));
         assert!(error.contains(text), "{error}");
@@ -240,7 +240,10 @@ fn move_needs_a_majority_and_takes_its_newest_log() {
     for sources in ["three/node-1", "three/node-1 three/node-1"] {
         assert!(moved(1, sources).contains("may lack committed records of voters 2, 3"));
     }
-    assert!(moved(1, "old three/node-2 three/node-3").contains("old is no voter in the quorum"));
+    assert!(
+        moved(1, "old three/node-2 three/node-3")
+            .contains("old does not belong to a voter in the quorum")
+    );
     let report = moved(0, "three/node-2 three/node-3");
     assert!(report.starts_with("Source:     three/node-"), "{report}");
     assert!(!dir.path().join("new").exists());

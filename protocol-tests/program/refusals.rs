@@ -151,5 +151,5 @@ fn different_names_cost_bounded_memory() {
     println!("{count} refusals cost {growth} kB");
     assert!(growth < 5_000);
     assert!(kraftd.server.lines_with("Refused").len() < 200);
-    assert!(texts(&status(&kraftd), "client-refused").contains("of various clients"));
+    assert!(texts(&status(&kraftd), "client-refused").contains("from various clients"));
 }

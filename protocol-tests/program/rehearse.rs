@@ -46,7 +46,7 @@ fn logs_of_all_releases_differ_only_for_known_reasons() {
     expect(
         &[older.to_str().unwrap()],
         0,
-        "1 difference, known: Kafka up to 4.2",
+        "1 difference with a known cause: Kafka up to 4.2",
     );
 }
 
@@ -127,9 +127,9 @@ fn other_leader_is_a_difference() {
 fn file_of_a_controller_is_checked_and_decides() {
     let node = Node::lived("dynamic-stopped");
     let words = [node.root(), "--config", &node.config];
-    expect(&words, 0, "kraftd starts with it");
+    expect(&words, 0, "kraftd starts with this config");
     node.configure("kraftd.create.topic.policy.max.partitions=1");
-    expect(&words, 2, "refuses with POLICY_VIOLATION");
+    expect(&words, 2, "rejects the request with POLICY_VIOLATION");
     node.configure("process.roles=broker,controller");
     expect(&words, 2, "would have written the same");
     expect(&words, 2, "Next: this node is both broker and controller");

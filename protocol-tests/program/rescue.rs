@@ -10,8 +10,8 @@ use kraftd_core::types::proof::Proof;
 use crate::harness::fixture::{batches, fixtures, metadata_records};
 use crate::harness::program::output;
 
-const ENDS: &str = "the log of broker 2 ends at offset 100 in epoch 0, and that of Kafka's choice, \
-    broker 1, ends at offset 50 in epoch 0";
+const ENDS: &str = "the log of broker 2 ends at offset 100 in epoch 0, and the log of broker 1, \
+    which Kafka would elect, ends at offset 50 in epoch 0";
 
 fn log() -> PathBuf {
     fixtures().join("kraftd/rescue-v1/00000000000000000000.log")
@@ -35,7 +35,8 @@ fn recorded_rescue_record_of_version_1_is_read_and_written_alike() {
 fn history_and_status_show_both_ends_and_no_unclean_election() {
     for command in [&["history"][..], &["status", "--all"]] {
         let text = output(&[command, &[log().to_str().unwrap()]].concat()).out;
-        assert!(text.contains("rescue") && text.contains(ENDS), "{text}");
+        assert!(text.contains("more complete"), "{text}");
+        assert!(text.contains(ENDS), "{text}");
         assert!(!text.contains("unclean"), "{text}");
     }
 }
@@ -94,14 +95,15 @@ fn half_a_rescue_stands_above_the_advice_and_in_the_history() {
     let status = run("status").out;
     let (above, advice) = status.split_once("\nAdvice\n").unwrap();
     assert!(
-        above.contains("had no proof: __transaction_state-0. [possible-loss]"),
+        above.contains("could not be proven more complete: __transaction_state-0. [possible-loss]"),
         "{status}"
     );
     assert!(above.contains("#free-hanging-transactions"), "{status}");
     assert!(advice.contains("[recent-rescue]"), "{status}");
     let history = run("history").out;
     assert!(
-        history.contains("a possible loss") && history.contains("had no proof"),
+        history.contains("a possible loss")
+            && history.contains("could not be proven more complete"),
         "{history}"
     );
     assert_eq!(run("rehearse").code, Some(0));

@@ -131,7 +131,7 @@ fn refusal_names_the_variables_of_another_image() {
         .env_remove("KAFKA_NODE_ID")
         .env("KAFKA_CFG_NODE_ID", "1");
     run(&mut bitnami)
-        .assert(1, "such a name: KAFKA_CFG_NODE_ID")
+        .assert(1, "no known config: KAFKA_CFG_NODE_ID")
         .assert(1, "Bitnami");
 }
 

@@ -52,8 +52,9 @@ fn unreadable_record_reported_with_file_offset_and_position() {
             });
             assert!(sentence.is_some(), "{words:?}: {text}");
             assert!(!text.contains("panicked"), "{words:?}: {text}");
-            let advice = format!("the log in {path} is damaged or of another cluster");
-            let has_advice = text.contains(&advice) && text.contains("move it away");
+            let advice =
+                format!("the metadata log in {path} is damaged or belongs to another cluster");
+            let has_advice = text.contains(&advice) && text.contains("move the directory away");
             assert_eq!(has_advice, words[0] == "start", "{words:?}: {text}");
         }
         // The state before the record remains readable.

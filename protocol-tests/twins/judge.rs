@@ -1,5 +1,5 @@
 //! Compares the outcomes of a scene. A worse one needs a cause: a rule of kraftd without which the
-//! harm disappears, in the situation that `docs/differences.md` lists for that rule.
+//! harm disappears, in the situation that `docs/protection-rules.md` lists for that rule.
 
 use kraftd_core::controller::Settings;
 use kraftd_core::keys::{COMPARE_MS, CRASH_DETECTION, PROTECTIONS, TRUSTED_DISKS};
@@ -35,7 +35,7 @@ pub(crate) enum Harm {
     UnprovenOverruling,
 }
 
-/// A row of the table of exceptions in `docs/differences.md`.
+/// A row of the table of exceptions in `docs/protection-rules.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Exception {
     HeldDisk,
@@ -67,16 +67,14 @@ impl Exception {
             Self::HeldDisk => "| a replica that could lead returns on a new disk",
             Self::EarlierFencing => "| a second failure follows a crash",
             Self::WritesAfterFencing => "| all replicas fail within one session",
-            Self::Wait => {
-                "| an election is doubtful, and a broker that seems to run does not answer"
-            }
+            Self::Wait => "| a broker that seems to be running does not respond to the comparison",
             Self::FailureDuringWait => {
                 "| a broker or the active controller fails during one of these waits"
             }
-            Self::FailureAfterRescue => "| the leader of a rescue fails",
-            Self::OutdatedChoice => "| in an unclean election, Kafka's choice is outdated",
+            Self::FailureAfterRescue => "| the more complete replica fails after its election",
+            Self::OutdatedChoice => "| in an unclean election, Kafka's candidate is outdated",
             Self::LastLeaderReturns => "| the last leader returns during one of these waits",
-            Self::MissedPurge => "| DeleteRecords has reached neither Kafka's choice nor",
+            Self::MissedPurge => "| DeleteRecords has reached neither Kafka's candidate nor",
         }
     }
 }

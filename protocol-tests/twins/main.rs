@@ -1,5 +1,5 @@
 //! Twins with model brokers: plays each scene under kraftd's defaults and under Java's rules, and
-//! compares what users get. A worse outcome needs a row in `docs/differences.md`.
+//! compares what users get. A worse outcome needs a row in `docs/protection-rules.md`.
 //!
 //! ```text
 //! cargo test --test twins                      all scenes of 2 steps, and some longer ones
@@ -190,7 +190,7 @@ fn kraftd_is_worse_than_java_only_in_the_listed_exceptions() {
         let is_rare = exception >= Exception::FailureDuringWait;
         assert!(occurs || is_rare, "{exception:?} no longer occurs");
         assert!(
-            include_str!("../../docs/differences.md").contains(exception.row()),
+            include_str!("../../docs/protection-rules.md").contains(exception.row()),
             "{exception:?} has no row"
         );
     }

@@ -21,12 +21,12 @@ pub(super) struct RemoteArgs {
     #[arg(long, value_name = "FILE", requires = "address")]
     #[arg(value_parser = path::parser())]
     pub(super) command_config: Option<PathBuf>,
-    /// A separate client config file (not a server.properties) for connections to brokers, if they
-    /// need a different security protocol or credentials.
+    /// A second client config file (not a server.properties), if brokers need another security
+    /// protocol or other credentials than controllers.
     #[arg(long, value_name = "FILE", requires = "bootstrap_server")]
     #[arg(value_parser = path::parser())]
     pub(super) broker_config: Option<PathBuf>,
-    /// Use this saved profile instead of the current one; see `kraftd profile`.
+    /// Use these saved connection options; see `kraftd profile`.
     #[arg(long, value_name = "NAME", requires = "address")]
     profile: Option<String>,
 }
@@ -42,7 +42,7 @@ impl RemoteArgs {
 pub(super) struct FetchArgs {
     #[command(flatten)]
     pub(super) remote: RemoteArgs,
-    /// The cluster id, for principals that cannot look it up (requires ALTER on the cluster).
+    /// The cluster id, if the principal lacks ALTER on the cluster, which looking it up needs.
     #[arg(long, value_name = "ID", allow_hyphen_values = true)]
     pub(super) cluster_id: Option<String>,
 }

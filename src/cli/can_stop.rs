@@ -53,7 +53,8 @@ pub(super) struct CanStopArgs {
     /// All brokers of this rack.
     #[arg(long, value_name = "RACK")]
     rack: Option<String>,
-    /// Retry until the answer is yes, waiting cannot help, or this timeout (such as 30m) expires.
+    /// Retry until the answer is yes, for at most this time (such as 30m). Stop if waiting cannot
+    /// help.
     #[arg(long, value_name = "TIME", conflicts_with = "source")]
     #[arg(value_parser = parse_time)]
     wait: Option<Option<Duration>>,
@@ -202,7 +203,8 @@ fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, F
         && seen.cluster.quorum.needs_outside_watch(seen.image())
     {
         let why = format!(
-            "The brokers could not be checked, so a sick broker may go unnoticed. {failure}."
+            "The brokers could not be checked, so a slow or stuck broker may go unnoticed. \
+             {failure}."
         );
         return Ok(unknown(true, vec![why]));
     }

@@ -20,7 +20,7 @@ use super::{configuration, start};
 const MOUNTED_FILE: &str = "/mnt/shared/config/server.properties";
 const FORMAT_OPTIONS: &str = "KRAFTD_FORMAT_OPTIONS";
 const BITNAMI: &str = "KAFKA_CFG_* are variables of Bitnami's image: keep that image and set \
-    JAVA_HOME (docs/guide/containers.md), or remove CFG_ from their names";
+    JAVA_HOME (docs/guide/containers.md), or remove CFG_ from the variable names";
 
 #[derive(Parser)]
 #[command(name = FORMAT_OPTIONS, no_binary_name = true)]
@@ -66,8 +66,9 @@ fn read_variables(overrides: &[String]) -> anyhow::Result<Platform> {
     let mut platform = Platform::default();
     for (key, Variable { name, value }) in variables {
         let name = quote(&name);
-        let value = config::unescape(&value)
-            .map_err(|error| anyhow!("{name}: {error}; write a backslash twice"))?;
+        let value = config::unescape(&value).map_err(|error| {
+            anyhow!("{name}: {error}; write a backslash twice in this variable's value")
+        })?;
         if key.starts_with("cfg.") {
             platform.advice = Some(BITNAMI);
         }
@@ -117,7 +118,7 @@ fn variable(name: &str) -> Option<String> {
 fn format(file: &Path, overrides: &[String]) -> anyhow::Result<()> {
     let id = variable("CLUSTER_ID").context(
         "CLUSTER_ID is not set (it has no prefix KAFKA_): give all nodes the same id, from \
-                `kraftd random-uuid`",
+         `kraftd random-uuid`",
     )?;
     let (id, file) = (
         format!("--cluster-id={id}"),

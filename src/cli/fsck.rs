@@ -84,8 +84,8 @@ fn verdict(report: &Report) -> (&'static str, &'static str) {
         Severity::Note => ("sound", "nothing is wrong"),
         Severity::Torn => (
             "torn",
-            "a crash interrupted writes, and the next start repairs them; nothing that was \
-             acknowledged is lost",
+            "a crash interrupted writes, and the node repairs the files at its next start; nothing \
+             that was acknowledged is lost",
         ),
         Severity::Wrong if report.is_only_newer() => (
             "newer",
@@ -98,8 +98,8 @@ fn verdict(report: &Report) -> (&'static str, &'static str) {
         Severity::Rot => (
             "rot",
             "the metadata log or a checkpoint is corrupt or has missing bytes: do not start a Java \
-             broker or controller on this directory, because it may remove valid records after the \
-             damage",
+             broker or controller on this directory, because Kafka may remove valid records after \
+             the damage",
         ),
     }
 }

@@ -142,7 +142,9 @@ impl Report<'_> {
         };
         let sentence = start.sentence(self.now);
         match self.args.since.is_some_and(|it| start.follows(it)) {
-            true => format!("{sentence} That is later than --since."),
+            true => {
+                format!("{sentence} That is later than --since, so earlier changes are unknown.")
+            }
             false => sentence,
         }
     }

@@ -160,7 +160,10 @@ fn real_java() -> anyhow::Result<Command> {
         Some(folder) if is_own(&folder) => bail!("{REAL_HOME} points to kraftd, not to a JVM"),
         Some(folder) => folder,
         None => path.iter().find(has_java).cloned().with_context(|| {
-            format!("PATH has no other java: set {REAL_HOME} to the former JAVA_HOME")
+            format!(
+                "PATH has no other java: set {REAL_HOME} to the former JAVA_HOME, the home of \
+                 a real JVM"
+            )
         })?,
     };
     let depth = env::var(DEPTH)

@@ -39,9 +39,8 @@ pub(super) fn refusal(config: &Config) -> Option<Finding> {
         key: KEY.to_owned(),
         value: Some("true".to_owned()),
         rule: format!("kraftd cannot migrate from ZooKeeper, and this node's metadata log {state}"),
-        fix:
-            "finish the migration with the Java controller of Kafka 3.9, and remove this property \
-             only after the migration has finished"
-                .to_owned(),
+        fix: "finish the migration with the Java controller of Kafka 3.9, and remove \
+             zookeeper.metadata.migration.enable only after the migration has finished"
+            .to_owned(),
     })
 }

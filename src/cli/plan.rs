@@ -86,8 +86,8 @@ fn warnings(seen: &Observation) -> anyhow::Result<Vec<String>> {
     let mut warnings = view.gaps();
     warnings.push(
         "With broker access only, the plan does not account for cordoned directories, brokers that \
-         are shutting down, or hidden topics (those this principal may not describe). A drained \
-         broker keeps its replicas of hidden topics."
+         are shutting down, or topics that this principal may not describe. A drained broker keeps \
+         its replicas of those topics."
             .to_owned(),
     );
     Ok(warnings)
@@ -215,16 +215,16 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> String {
     let size = match has_sizes {
         true => format!("The data to copy is {}.", bytes(total)),
         false => {
-            "It counts replicas, not bytes: pass --bootstrap-server to include sizes and free disk \
-             space."
+            "The plan counts replicas, not bytes: pass --bootstrap-server to include sizes and \
+             free disk space."
                 .to_owned()
         }
     };
     let mut lines = vec![match plan.moves.is_empty() {
         true => "The plan is empty.".to_owned(),
         false => format!(
-            "The plan copies {} (the distribution below needs at least {}) and only reorders the \
-             replicas of {}. {size}",
+            "The plan copies {} (the minimum for the distribution below is {}). For {}, it only \
+             changes the replica order. {size}",
             count(copies, "replica"),
             number(plan.lower_bound()),
             count(reorders.len(), "partition")
@@ -232,13 +232,13 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> String {
     }];
     if !shrinks.is_empty() {
         lines.push(format!(
-            "It deletes replicas of {}.",
+            "The plan deletes replicas of {}.",
             count(shrinks.len(), "partition")
         ));
     }
     lines.extend(plan.failures.iter().chain(&plan.warnings).cloned());
     if plan.moves.len() > BATCH && args.batches.is_none() {
-        lines.push("That is a lot for one reassignment: split it with --batches.".to_owned());
+        lines.push("The plan is large for one reassignment: split it with --batches.".to_owned());
     }
     let mut out = Text::for_stderr();
     lines.iter().for_each(|line| out.prose(0, line));

@@ -30,9 +30,9 @@ kraftd protections --json: one object
 /// Arguments of `protections`.
 #[derive(Debug, Args)]
 pub(super) struct ProtectionsArgs {
-    /// A controller's server.properties, even if it still runs Java. The command tests its broker
-    /// credentials from this machine. Without a bootstrap address, it finds the brokers in the
-    /// controller's metadata log.
+    /// The server.properties of a kraftd or Java controller. The command tests the file's broker
+    /// credentials from this machine. By default, it finds the brokers in the controller's metadata
+    /// log.
     #[arg(value_name = "FILE", required_unless_present = "address")]
     #[arg(value_parser = path::parser())]
     file: Option<PathBuf>,
@@ -146,7 +146,7 @@ fn text(table: &Table, is_of_file: bool) -> String {
     let mut all = table.columns.values().flatten();
     let has_exception = all.any(|own| own.force == Force::On && !own.protection.is_report());
     let what = match table.force() {
-        Force::On => "all default protections on. Those shown as unused are optional",
+        Force::On => "all default protections on. Protections shown as unused are optional",
         Force::Unused if has_exception => {
             "the protections off by default (kraftd.protections.enable=false), but other configs \
              turn individual protections on"

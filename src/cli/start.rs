@@ -61,7 +61,7 @@ impl Platform {
         if !names.is_empty() {
             let names = names.join(", ");
             report::note(&format!(
-                "ignored, since they match no known config: {names}"
+                "these properties are ignored, since they match no known config: {names}"
             ));
         }
 

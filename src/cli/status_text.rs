@@ -216,7 +216,7 @@ impl Report<'_> {
             let first = count(shown, "partition");
             self.out.prose(
                 0,
-                &format!("These are the first {first}; --all explains all."),
+                &format!("These are the first {first}; --all explains the others too."),
             );
         }
         for remedy in &shared {
@@ -239,7 +239,7 @@ impl Report<'_> {
                 .prose(2, &format!("{number}. {}", remedy.sentence()));
             if shared.iter().any(|common| common.covers(remedy)) {
                 self.out
-                    .prose(7, "See the command for several partitions below.");
+                    .prose(7, "See the command below, which covers several partitions.");
             } else if let Some(command) = remedy.command(self.bootstrap) {
                 self.out.command(7, &command);
             }

@@ -57,8 +57,8 @@ pub(super) struct StartArgs {
 /// Logging options.
 #[derive(Debug, Args)]
 pub(super) struct LogArgs {
-    /// The minimum level: off, error, warn, info, debug or trace. RUST_LOG sets it, too, and
-    /// accepts finer filters.
+    /// The minimum level: off, error, warn, info, debug or trace. RUST_LOG also sets the level,
+    /// with finer filters.
     #[arg(long, value_name = "LEVEL")]
     pub(super) log_level: Option<String>,
     /// text or json; KRAFTD_LOG_FORMAT sets it, too.

@@ -139,7 +139,7 @@ impl Acceptance {
                 _ if until.is_some_and(|end| end <= now) => "has expired",
                 Target::Topics(_) => "matches none of its topics; only * is a wildcard",
                 Target::Broker(_) if found.brokers.is_empty() => {
-                    "names a broker, but the finding does not"
+                    "names a broker, but the finding is not about a broker"
                 }
                 Target::Broker(_) if may_accept(found) => "does not name all nodes of the finding",
                 Target::All | Target::Broker(_) => "cannot accept a Critical or Unknown finding",

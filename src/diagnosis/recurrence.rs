@@ -19,7 +19,7 @@ const HOLD_MS: u64 = 120_000;
 const ELECTION_MS: u64 = 10_000;
 
 const ADVICE: &str = "The problem recurred within 2 minutes, so it is reported until it has been \
-    absent for that long. Look for the cause in the node's log.";
+    absent for 2 minutes. Look for the cause in the node's log.";
 
 /// The problems that a running node has seen lately, by node and name of the check.
 #[derive(Default)]

@@ -71,7 +71,8 @@ impl Write for LogFile {
         {
             let path = self.path.display();
             tracing::warn!(
-                "Cannot write {path}: {error}. Until it works again, kraftd logs only to stderr"
+                "Cannot write {path}: {error}. Until the file is writable again, kraftd logs only \
+                 to stderr"
             );
         }
         self.is_failing = result.is_err();

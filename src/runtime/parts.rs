@@ -92,8 +92,9 @@ fn check_voters(config: &Config, opened: &Opened, voters: &[VoterNode]) -> anyho
     match voters {
         [] if config.quorum.bootstrap_servers.is_empty() => Err(anyhow!(
             "{dir} has no voters and controller.quorum.bootstrap.servers is empty, so node {id} \
-             would never find a leader: set the other controllers there. Only the first \
-             controller of a new cluster is formatted with --standalone."
+             would never find a leader: list the other controllers in \
+             controller.quorum.bootstrap.servers. Only the first controller of a new cluster is \
+             formatted with --standalone."
         )),
         [only] if only.key.id == id && !only.key.names(own) => Err(anyhow!(
             "The only voter in {dir} is node {id} with directory id {}, but this is node {id} with \
@@ -114,7 +115,7 @@ pub fn check_authorizer(image: &Image, is_set: bool) -> anyhow::Result<()> {
     if !is_set && !image.acls().by_id().is_empty() {
         bail!(
             "The metadata has ACLs, but server.properties of this voter does not set {AUTHORIZER}, \
-             so any user could delete topics. Set that config, super.users and \
+             so any user could delete topics. Set {AUTHORIZER}, super.users and \
              allow.everyone.if.no.acl.found as on the old controllers. To run without an \
              authorizer, set {AUTHORIZER} to an empty value"
         );
@@ -334,8 +335,8 @@ pub(super) fn log_start(config: &Config, opened: &Opened, parts: &Parts) {
     if lacks_static_voters(config, opened, raft) {
         tracing::warn!(
             "Node {} cannot vote or lead: {} belongs to a static quorum ({KRAFT_VERSION}=0), but \
-             controller.quorum.voters is not set. Set it, and keep it until kafka-features.sh has \
-             upgraded {KRAFT_VERSION} to 1",
+             controller.quorum.voters is not set. Set controller.quorum.voters, and keep it until \
+             kafka-features.sh has upgraded {KRAFT_VERSION} to 1",
             config.node_id,
             config.metadata_log_dir.display()
         );
@@ -347,7 +348,7 @@ pub(super) fn log_start(config: &Config, opened: &Opened, parts: &Parts) {
     }
     if recovered.torn_bytes > 0 {
         tracing::warn!(
-            "Removed a torn tail of {} bytes from the log",
+            "Removed a torn tail of {} bytes (an incomplete write) from the log",
             recovered.torn_bytes
         );
     }

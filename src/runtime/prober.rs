@@ -136,7 +136,8 @@ impl Prober {
             }
             Some(response) if response.error.code() == ErrorCode::ClusterAuthorizationFailed => {
                 tracing::info!(
-                    "The lag of other replicas is unknown without DESCRIBE on the cluster"
+                    "The lag of other replicas is unknown without the DESCRIBE permission on the \
+                     cluster"
                 );
                 (self.describe, self.is_reported) = (Schedule::after(DENIED_PAUSE), false);
             }

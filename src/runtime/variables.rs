@@ -70,7 +70,7 @@ fn is_restored(text: &str, written: Timestamp, now: Timestamp) -> anyhow::Result
 
     let text = quote(text);
     let now = iso_time(now);
-    bail!("{RESTORED}={text} {problem}: set the time of the restore, such as {now}")
+    bail!("{RESTORED}={text} {problem}: set the variable to the time of the restore, such as {now}")
 }
 
 /// Checks that the operator accepts the damage for which the partition's directory was refused.
@@ -94,8 +94,8 @@ pub(super) fn check_damage_accepted(fault: StorageFault, dir: &Path) -> anyhow::
     match variable(ACCEPT_LOST_LOG) {
         Some(given) if given == value => Ok(()),
         _ => bail!(
-            "{sentence} Instead of the option, you can set the environment variable \
-             {ACCEPT_LOST_LOG}={value}."
+            "{sentence} You can also set the environment variable {ACCEPT_LOST_LOG}={value} \
+             instead of the option."
         ),
     }
 }

@@ -38,7 +38,11 @@ pub(super) fn hold_and_release(cluster: &mut Cluster, waiting: i32, stopped: i32
     assert!(cluster.kraftd(&["status"]).out.contains("[guard-off]"));
     for (entity, value, why) in [
         ("--entity-default", "-1", "it must be"),
-        ("--entity-name=1", "5", "it is a default of all brokers"),
+        (
+            "--entity-name=1",
+            "5",
+            "it can only be set as a cluster-wide default",
+        ),
     ] {
         let words = format!(
             "--bootstrap-controller={} --alter --entity-type=brokers {entity} \

@@ -79,7 +79,7 @@ impl Listeners {
         let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/guide/switch.md"));
         let page = page.expect("the page");
         let (_, section) = page
-            .split_once("## 2. Give the controllers a login")
+            .split_once("## 2. Turn the protections on")
             .expect("the section");
         let block = section
             .split("```")
@@ -90,7 +90,7 @@ impl Listeners {
             .1
             .replace("/etc/kraftd/ca.pem", &format!("{STORES}/ca.pem"))
             .replace("/etc/kraftd/", &self.path("").display().to_string())
-            .replace("$BROKER_LOGIN", "/dev/null")
+            .replace("$BROKER_CLIENT_CONFIG", "/dev/null")
             .replace("$BROKER", &self.bootstrap())
             .replace("=CLIENT", "=INTERNAL")
             .replace("$SECRET", PASSWORD)
@@ -199,8 +199,16 @@ impl Listeners {
                 "security.protocol=SASL_PLAINTEXT",
                 "refused SaslHandshake",
             ),
-            (sasl, "security.protocol=PLAINTEXT", "needs a SASL login"),
-            (both, "security.protocol=SSL", "needs a SASL login"),
+            (
+                sasl,
+                "security.protocol=PLAINTEXT",
+                "requires SASL authentication",
+            ),
+            (
+                both,
+                "security.protocol=SSL",
+                "requires SASL authentication",
+            ),
         ] {
             self.expect(port, lines, expected);
         }

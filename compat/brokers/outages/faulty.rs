@@ -265,7 +265,12 @@ impl Faulty {
     pub(super) fn warnings(&mut self) -> Vec<String> {
         let ids = self.controllers().into_iter();
         let lines = ids.flat_map(|id| self[id].lines_with(""));
-        let verdicts = [" is hung", " is lagging", " is unreachable", "Verdict on"];
+        let verdicts = [
+            " is hung",
+            " is lagging",
+            " is unreachable",
+            "is diagnosed as",
+        ];
         lines
             .filter(|line| verdicts.iter().any(|it| line.contains(it)))
             .collect()

@@ -38,9 +38,9 @@ impl Powered {
         shell
             .arg(format!("set +e\n{}{}", FUNCTIONS.text(), step.text()))
             .env("CONTROLLERS", self.controller_addresses())
-            .env("CONTROLLER_LOGIN", self.client_file(user))
+            .env("CONTROLLER_CLIENT_CONFIG", self.client_file(user))
             .env("BROKER", self.bootstrap())
-            .env("BROKER_LOGIN", self.client_file(user))
+            .env("BROKER_CLIENT_CONFIG", self.client_file(user))
             .env("BROKER_IDS", BROKERS.map(|id| id.to_string()).join(" "))
             .env("WAIT", WAIT);
         let running = thread::spawn(move || run(&mut shell));

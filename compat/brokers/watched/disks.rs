@@ -72,8 +72,9 @@ fn from_guide(words: &str) -> &'static str {
 #[track_caller]
 fn run_guide(cluster: &Watched, variables: &str, command: &str) -> String {
     let broker = cluster.address(VICTIM);
-    let script =
-        format!("BROKER={broker} BROKER_LOGIN=/dev/null TOPIC={ORDERS} {variables}; {command}");
+    let script = format!(
+        "BROKER={broker} BROKER_CLIENT_CONFIG=/dev/null TOPIC={ORDERS} {variables}; {command}"
+    );
     cluster.sh(&script, &[])
 }
 
@@ -115,7 +116,7 @@ pub(super) fn full_disk(cluster: &mut Watched) -> String {
     let ended = cluster.kraftd_says("plan --replication-factor 3 --topic clicks");
     assert!(ended.err.contains("The plan must fill broker"), "{ended:?}");
     let ended = cluster.kraftd_says(&format!("plan --drain {VICTIM} --topic clicks"));
-    assert!(ended.err.contains("The copies have 10"), "{ended:?}");
+    assert!(ended.err.contains("The data to copy is 10"), "{ended:?}");
     assert_eq!(found["commands"], json!([]));
     cluster.resize_disk(VICTIM, 2 * DISK_BYTES);
     cluster.until_healthy();

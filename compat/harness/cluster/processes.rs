@@ -103,7 +103,7 @@ impl Cluster {
         self.config(id);
         self.spawn_command(id, kind, self.server_command(id, kind));
         if self.platform.is_some() && kind == Kind::Kraftd {
-            self[id].until_says("kraftd runs in the place of Java");
+            self[id].until_says("kraftd is running instead of the Java controller");
         }
     }
 

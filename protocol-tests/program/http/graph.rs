@@ -185,7 +185,7 @@ fn copied_directory_shows_an_incident_that_has_ended() {
         before.rsplit_once('?').unwrap().1,
         &["Earlier state", "4 partitions offline"],
     );
-    shows(&client, "period=1-2", &["not have the chosen period"]);
+    shows(&client, "period=1-2", &["not cover the chosen period"]);
     shows(&client, &format!("period=0-{}", i64::MAX), &["peak 4"]);
     client.get("/?period=2-1").assert(400, "Invalid 'period'");
 }

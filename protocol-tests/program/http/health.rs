@@ -58,7 +58,7 @@ fn winner_of_elections_that_cannot_commit_is_never_ready() {
 fn voter_that_rejects_its_peers_stops_a_rolling_restart() {
     let (ports, [(first, _), _one, _two]) = ready_voters(&plain("old", "old"));
     let (first, client) = restart(first, 0, &ports, &plain("old", "new"));
-    await_without_readiness(&client, "cannot connect or log in to it");
+    await_without_readiness(&client, "cannot connect or authenticate to it");
     client.get("/").assert(200, "Degraded");
     let (_first, client) = restart(first, 0, &ports, &plain("old", "old"));
     client.await_text("/readyz", READY);
@@ -76,7 +76,10 @@ fn voter_tests_its_own_address_without_a_report_of_the_leader() {
     let (mut voters, id) = (Vec::from(voters), (leader + 1) % 3);
     let moved = format!("{more}\nlisteners=CONTROLLER://{HOST}:{}", free_port());
     let (kraftd, client) = restart(voters.remove(id).0, id, &ports, &moved);
-    await_without_readiness(&client, &format!("test of {HOST}:{} failed", ports[id]));
+    await_without_readiness(
+        &client,
+        &format!("its own address {HOST}:{} failed", ports[id]),
+    );
     let (_kraftd, client) = restart(kraftd, id, &ports, &more);
     client.await_text("/readyz", READY);
 }

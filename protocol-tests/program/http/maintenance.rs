@@ -51,7 +51,7 @@ fn command_route_and_page_say_whether_a_broker_can_stop() {
     expect(
         &format!("can-stop {dir} --node=7 --allow-unavoidable"),
         3,
-        "Unknown. Files",
+        "Unknown. A log directory",
     );
 
     client.await_text("/?view=broker&name=7", reason);
@@ -127,7 +127,7 @@ fn plan_writes_its_files_and_replaces_none() {
     ]);
     ended.assert(
         0,
-        "copies 1,002 replicas (the result below needs at least 1,002)",
+        "copies 1,002 replicas (the minimum for the distribution below is 1,002)",
     );
     let entries = |text: &str| text.parse::<Value>().unwrap()["partitions"].take();
     let read = |path| entries(&fs::read_to_string(path).unwrap());

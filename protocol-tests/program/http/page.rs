@@ -163,13 +163,16 @@ fn observer_without_the_permission_to_fetch_does_not_blame_the_quorum() {
             .current_dir(&dir),
     );
     observer.output.await_line("HTTP listens");
-    let page = client.await_text("/", "that this user has CLUSTER_ACTION");
+    let page = client.await_text("/", "that this principal has CLUSTER_ACTION");
     page.assert(503, "Not ready");
 }
 
 #[test]
 fn observer_without_a_controller_names_the_reason_only_if_it_is_open_to_all() {
-    for (anonymous, text) in [("all", "Cannot query a controller"), ("health", "its log")] {
+    for (anonymous, text) in [
+        ("all", "Cannot query a controller"),
+        ("health", "its server log"),
+    ] {
         let (dir, (client, line)) = (tempfile::tempdir().unwrap(), Client::new(""));
         let file = format!("{line}\nkraftd.http.anonymous={anonymous}");
         std::fs::write(dir.path().join("file"), file).unwrap();

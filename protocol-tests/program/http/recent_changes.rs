@@ -259,5 +259,5 @@ fn flood_of_changes_cuts_the_window_short() {
 
     // The replay would have to start too many records before this snapshot.
     let text = cluster.status_after_snapshot();
-    assert!(text.contains("Recent changes: none since "), "{text}");
+    assert!(text.contains("affecting clients: none since "), "{text}");
 }

@@ -82,7 +82,7 @@ fn growth_truncation_and_restart_show_on_all_views() {
     let end = batches(&log).last().unwrap().end_offset();
     let observer = Observer::start(&mut command);
     observer.await_line("Printing the changes");
-    client.await_text("/api/v1/status", "The source has not grown");
+    client.await_text("/api/v1/status", "The followed metadata log has not grown");
     client.await_text(
         "/metrics",
         r#"kraftd_rehearsed_records_total{result="equal"} 18"#,
@@ -102,7 +102,7 @@ fn growth_truncation_and_restart_show_on_all_views() {
     client.await_text("/readyz", super::READY);
     client.await_text(
         "/api/v1/can-stop?node=12",
-        "Files do not show which nodes run",
+        "A log directory does not show which nodes are running",
     );
 
     // Another leader has other records there, of the same size.
@@ -137,7 +137,7 @@ fn growth_truncation_and_restart_show_on_all_views() {
         "version=1\nnode.id=1\ncluster.id=other",
     )
     .unwrap();
-    client.await_text("/readyz", "is of cluster other");
+    client.await_text("/readyz", "belongs to cluster other");
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn voters_are_unknown_until_the_copy_moves_to_the_quorum() {
     let address = format!("--bootstrap-controller=localhost:{}", controller.node.port);
     let mut command = kraftd(&["observe", &address, "--http=off", "--follow", "--dir"]);
     run(command.arg(dir.path().join("observer")))
-        .assert(1, "may never have been committed: pass --follow and --from");
+        .assert(1, "were never committed: pass --follow and --from");
     let earlier = first["offset"].as_i64().unwrap() - 1;
     let observer = Observer::start(command.arg(format!("--from={earlier}")));
     assert_eq!(observer.next("config"), first);
@@ -218,7 +218,7 @@ fn reformatted_source_and_deleted_copy_are_read_again() {
     snapshots.for_each(|it| fs::remove_file(it).unwrap());
     fs::copy(other.join(LOG), node.path("new")).unwrap();
     fs::rename(node.path("new"), node.path(LOG)).unwrap();
-    observer.await_line("replaced its records from offset 0 on");
+    observer.await_line("was rewritten from offset 0 on");
     let topics = output(&["state", "--json", other.to_str().unwrap(), "topics"]).out;
     client.await_text("/api/v1/image/topics", topics.trim());
 
@@ -246,7 +246,7 @@ fn wrong_directory_gets_one_sentence() {
         ),
         (&node.config, "--follow", "Not a directory"),
         (alone.to_str().unwrap(), "--follow", "or --cluster-id"),
-        (node.root(), "--cluster-id=other", "not of other"),
+        (node.root(), "--cluster-id=other", "not to other"),
         (node.root(), &dir, "belongs to the broker or controller"),
     ] {
         let ended = output(&["observe", "--http=off", "--source", source, option]);

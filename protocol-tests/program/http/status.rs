@@ -35,7 +35,7 @@ fn command_and_route_agree_across_a_snapshot_and_a_restart() {
     let of_topic = status(0, &format!("{cluster} --topic t"));
     let first = "Healthy: no check has found a problem in topic t.\nChecked: ";
     assert!(of_topic.starts_with(first), "{of_topic}");
-    assert!(status(3, &dir).contains("Unknown: the files end at "));
+    assert!(status(3, &dir).contains("Unknown: the metadata log ends at "));
     assert!(status(1, &format!("{dir} --topic x")).contains("no topic 'x'"));
 
     kraftd.call(1, &heartbeat.with_want_fence(true));

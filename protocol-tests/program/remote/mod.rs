@@ -114,7 +114,7 @@ fn errors_name_what_the_user_wrote() {
     );
     check("health --http 9404", &[], "", (1, "--http: '9404'"));
     for (settings, text) in [
-        ("bootstrap.servers=a:1", "bootstrap.servers names brokers"),
+        ("bootstrap.servers=a:1", "bootstrap.servers lists brokers"),
         (
             "bootstrap.controllers=a",
             "kraftd: bootstrap.controllers=a: ",

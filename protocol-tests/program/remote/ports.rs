@@ -47,14 +47,14 @@ fn every_command_says_what_listens_on_a_port() {
         let text = "speaks TLS: set security.protocol=SSL or SASL_SSL in --command-config";
         check(words, &[tls], "", (3, text));
     }
-    let needs_login = "needs a SASL login with PLAIN";
+    let needs_login = "requires SASL authentication with PLAIN";
     for (port, settings, what, advice) in [
         (sasl, "", needs_login, "security.protocol=SASL_PLAINTEXT in"),
         (both, ssl, needs_login, "security.protocol=SASL_SSL in"),
         (both, user, "speaks TLS", "SASL_SSL in"),
         (plain, ssl, "does not speak TLS", "=PLAINTEXT in"),
         (sasl, ssl, "does not speak TLS", "=SASL_PLAINTEXT in"),
-        (plain, user, "has no SASL login", "=PLAINTEXT in"),
+        (plain, user, "does not use SASL", "=PLAINTEXT in"),
         (sasl, scram, "does not offer", "sasl.mechanism=PLAIN in"),
         (http, "", "speaks HTTP", "controller.listener.names"),
     ] {
@@ -71,7 +71,7 @@ fn every_command_says_what_listens_on_a_port() {
         "state",
         &[sasl],
         &wrong,
-        (3, "login with PLAIN was refused"),
+        (3, "authentication with PLAIN was refused"),
     );
 }
 

@@ -82,5 +82,10 @@ fn every_command_waits_for_its_token_or_names_the_error_of_the_provider() {
     }
     let silent = TcpListener::bind((HOST, 0)).unwrap();
     let settings = settings(&silent, "token") + "default.api.timeout.ms=100";
-    check("state", &ports, &settings, (1, "gave none within 100 ms"));
+    check(
+        "state",
+        &ports,
+        &settings,
+        (1, "returned no token within 100 ms"),
+    );
 }

@@ -111,7 +111,7 @@ fn wrong_login_and_each_missing_right() {
             "",
             login("fetch"),
             1,
-            "lacks ALTER on the cluster (--cluster-id",
+            "lacks ALTER on the cluster (with --cluster-id",
         ),
     ] {
         row(options, &[sasl], &settings, [code, 3], [part; 2]);

@@ -143,8 +143,8 @@ impl World {
         if !can_keep_all && self.tosses_heads() {
             order = self.any_order();
         }
-        // A limit in `docs/leaders.md`: only the ELR tells a successor of a crash before a clean
-        // stop.
+        // A limit in `docs/protection-rules.md`: only the ELR tells a successor of a crash before a
+        // clean stop.
         let hides_crash = !self.config.cluster.has_elr && self.brokers[last].clean_epoch >= 0;
         if self.queries.rng.below(4) == 0 && !(can_keep_all && hides_crash) {
             self.resign(self.leader_now());

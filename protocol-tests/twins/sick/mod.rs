@@ -24,10 +24,10 @@ enum Verdict {
     Worse,
 }
 
-/// The rows in `docs/differences.md` for the verdicts between `Better` and `Worse`.
+/// The rows in `docs/protection-rules.md` for the verdicts between `Better` and `Worse`.
 const ROWS: [&str; 4] = [
-    "| with `failover`, a broker is still unreachable at its trial",
-    "| with `failover`, a second fault follows the move of a leader",
+    "| with `failover`, a broker is still unreachable during its probation",
+    "| with `failover`, a second failure follows the election of a new leader",
     "| with `failover`, a broker with working data files applies no metadata",
     "| with `failover`, a partition moves from a hung broker that could still write it",
 ];
@@ -129,7 +129,7 @@ fn failover_is_worse_than_java_only_in_the_listed_exceptions() {
         }
     }
     println!("{tally:?}");
-    let table = include_str!("../../../docs/differences.md");
+    let table = include_str!("../../../docs/protection-rules.md");
     assert!(ROWS.iter().all(|it| table.contains(it)));
     assert!(tally.contains_key(&Verdict::Better) && !tally.contains_key(&Verdict::Worse));
 }

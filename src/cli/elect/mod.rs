@@ -78,7 +78,7 @@ pub(super) struct ElectArgs {
     /// Elect even if a running replica has not responded.
     #[arg(long)]
     allow_unanswered: bool,
-    /// Elect an empty replica even if another one, which may have messages, is down.
+    /// Elect an empty replica even if a replica that is down may have messages.
     #[arg(long)]
     allow_empty: bool,
     /// Remove unregistered brokers from replica assignments that must be reordered.

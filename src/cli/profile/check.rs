@@ -229,13 +229,16 @@ fn mistake(line: &Line, role: Role) -> Option<String> {
         }
         _ if key.starts_with("bootstrap.") && key != role.key => {
             format!(
-                "{key} belongs in the profile's other client config; this one takes {}",
+                "{key} belongs in the profile's other client config; in this file, set {} instead",
                 role.key
             )
         }
         _ if key == acceptance::KEY => line.value.parse::<Acceptance>().err()?.to_string(),
         _ if key == "process.roles" => {
-            format!("{key} belongs in a server.properties; use a client config file")
+            format!(
+                "{key} belongs in a server.properties; a connection profile needs a client \
+                 config file"
+            )
         }
         _ if is_path && !path.is_empty() && !path.starts_with(['/', '$']) => {
             format!("{key} is relative; write an absolute path, which works from any directory")

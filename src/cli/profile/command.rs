@@ -82,7 +82,7 @@ pub(in crate::cli) fn run(args: &ProfileArgs) -> anyhow::Result<ExitCode> {
     for name in VARIABLES {
         if std::env::var_os(name).is_some_and(|value| !value.is_empty()) {
             report::note(&format!(
-                "{name} overrides the current profile until you unset it"
+                "{name} overrides the current profile until you unset that environment variable"
             ));
         }
     }
@@ -95,8 +95,8 @@ pub(in crate::cli) fn run(args: &ProfileArgs) -> anyhow::Result<ExitCode> {
             save(&profiles, args)?;
             for rule in old.difference(&rules(&profiles, &args.name)) {
                 report::note(&format!(
-                    "the profile no longer ignores {rule}; to keep that rule, repeat the command \
-                     with --ignore '{rule}'"
+                    "the profile no longer ignores {rule}; to keep ignoring those findings, repeat \
+                     the command with --ignore '{rule}'"
                 ));
             }
             &args.name
@@ -201,7 +201,7 @@ fn delete(profiles: &Profiles, name: &str) -> anyhow::Result<ExitCode> {
     }) {
         let path = other.path();
         bail!(
-            "{} is not part of the profile: move it elsewhere first",
+            "{} is not part of the profile: move it out of the profile's directory first",
             path.display()
         );
     }

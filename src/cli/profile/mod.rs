@@ -68,8 +68,11 @@ impl Profiles {
     }
 
     fn folder(&self) -> anyhow::Result<&Path> {
-        let missing =
-            || format!("cannot locate the directory for profiles: set HOME or {FOLDER_VARIABLE}");
+        let missing = || {
+            format!(
+                "cannot locate the directory for connection profiles: set HOME or {FOLDER_VARIABLE}"
+            )
+        };
         self.0.as_deref().with_context(missing)
     }
 
@@ -109,7 +112,10 @@ impl Profiles {
         let dir = self.path(name)?;
         if !dir.is_dir() {
             let folder = self.folder()?.display();
-            bail!("{folder} has no profile {name}: `kraftd profile` lists the saved ones");
+            bail!(
+                "{folder} has no profile {name}: `kraftd profile` lists the saved connection \
+                 profiles"
+            );
         }
         Ok(dir)
     }

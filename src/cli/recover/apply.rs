@@ -31,10 +31,10 @@ use crate::runtime::check_authorizer;
 /// Arguments of `apply`.
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ApplyArgs {
-    /// The folder that `move` or `recover` wrote for this node, such as NEW_DIR/node-11.
+    /// The directory that `move` or `recover` wrote for this node, such as NEW_DIR/node-11.
     #[arg(value_name = "FOLDER", value_parser = path::parser())]
     folder: PathBuf,
-    /// The node's server.properties. If FOLDER contains a server.properties, it replaces this file.
+    /// The node's server.properties. A server.properties in FOLDER replaces this file.
     #[arg(value_name = "FILE", value_parser = path::parser())]
     config: PathBuf,
     /// Continue even if FOLDER lacks newer metadata changes, or a broker is still running.
@@ -96,7 +96,8 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
     let reverted = new.zip(present.as_ref()).map(|(new, old)| new.reverts(old));
     if let Some(keys) = reverted.filter(|keys| !keys.is_empty()) {
         lines.push(format!(
-            "Warning: the old server.properties had different values for {}. Check them.",
+            "Warning: the old server.properties had different values for {}. Check these configs \
+             before you start the node.",
             list(keys)
         ));
     }
@@ -107,7 +108,7 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
         );
     }
     lines.push(format!(
-        "Start node {id} once `kraftd apply` has run on all nodes."
+        "Start node {id} once every new folder has been applied."
     ));
     Ok(report::print_lines(|out| {
         lines
@@ -134,8 +135,9 @@ impl<'a> Node<'a> {
             .filter(|other| *other != id)
         {
             bail!(
-                "{name} is the config of node {other}, but the folder is for node {id}: pass \
-                 another folder or server.properties. If no node uses that file, move it away"
+                "{name} is the config of node {other}, but the folder is for node {id}: pass the \
+                 FOLDER and the server.properties of the same node. If {name} is a leftover that \
+                 no node uses, move it away, and this command writes a new one"
             );
         }
 
@@ -158,7 +160,10 @@ impl<'a> Node<'a> {
         let mut above = dir.ancestors().skip(1);
         if let Some(other) = above.find(|path| path.join(META_PROPERTIES_FILE).exists()) {
             let (own, other) = (dir.display(), other.display());
-            bail!("{own} lies inside the log directory {other}: choose another one");
+            bail!(
+                "{own} lies inside the log directory {other}: choose another metadata log \
+                 directory for this node"
+            );
         }
 
         let identity = MetaProperties::read(&dir.join(META_PROPERTIES_FILE))?;
@@ -166,7 +171,7 @@ impl<'a> Node<'a> {
         let past = dir.join(PARTITION_DIR).exists().then(load).transpose();
         let past = past.unwrap_or_else(|why| {
             report::note(&format!(
-                "cannot read the node's current metadata log to compare it with the folder: {why}"
+                "cannot read the node's current metadata log to compare it with the new one: {why}"
             ));
             None
         });
@@ -196,8 +201,8 @@ impl<'a> Node<'a> {
         if is_voter && folder.identity.node_id != Some(id) {
             let other = folder.path.display();
             bail!(
-                "{other} is not the folder of voter {id}: pass the folder that was written for \
-                 this node"
+                "{other} is not the folder of voter {id}: pass the directory that `kraftd move` or \
+                 `kraftd recover` wrote for this node"
             );
         }
 
@@ -234,8 +239,8 @@ impl<'a> Node<'a> {
         if own.node_id != Some(id) || own.cluster_id != folder.identity.cluster_id {
             bail!(
                 "{dir} belongs to another node or cluster: its {META_PROPERTIES_FILE} must have \
-                 node.id={id} and the folder's cluster.id. Compare the two files, and give this \
-                 node a directory of its own"
+                 node.id={id} and the same cluster.id as the meta.properties in the FOLDER \
+                 argument. Compare the two files, and give this node a directory of its own"
             );
         }
 
@@ -246,8 +251,9 @@ impl<'a> Node<'a> {
         if self.file.is_broker() && !is_named {
             bail!(
                 "broker {id} must keep the directory id of {dir}, but the new voter set has a \
-                 different one for it. Run `kraftd move` again, and include the brokers' log \
-                 directories. With `kraftd recover`, choose a voter that is not a broker"
+                 different directory id for this broker. Run `kraftd move` again, and include the \
+                 brokers' log directories. If you used `kraftd recover`, choose a voter that is \
+                 not a broker"
             );
         }
         Ok(())
@@ -289,16 +295,16 @@ impl<'a> Node<'a> {
             bail!(
                 "node {id} has {lost}, which the folder lacks. If this node has already joined the \
                  new quorum, do nothing. Otherwise stop all nodes, and run `kraftd move` or \
-                 `kraftd recover` again with a new copy of {}. To discard the metadata that the \
-                 folder lacks, add --accept-loss",
+                 `kraftd recover` again with a new copy of {}. To install the new metadata log \
+                 anyway and lose that metadata, add --accept-loss",
                 self.dir.display()
             );
         }
         if folder.run.is_behind {
             bail!(
-                "`kraftd recover` found a newer copy of the metadata than the source of this \
-                 folder: run it again with that copy as the source. To discard the changes that it \
-                 listed, add --accept-loss"
+                "`kraftd recover` found a newer copy of the metadata than the source that it used: \
+                 run `kraftd recover` again with the newer copy as the source. To discard the \
+                 newer changes instead, add --accept-loss"
             );
         }
         if self.file.is_controller()

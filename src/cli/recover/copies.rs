@@ -95,7 +95,8 @@ pub(super) fn check_complete(
         if !is_broker && !voters.iter().any(|voter| voter.key.names(copy.owner)) {
             bail!(
                 "{name} does not belong to a voter in the quorum of {source}, which has the newest \
-                 epoch: compare them with `kraftd diff`, and leave the wrong one out"
+                 epoch: compare the two directories with `kraftd diff`, and leave the wrong one \
+                 out"
             );
         }
     }
@@ -107,7 +108,7 @@ pub(super) fn check_complete(
     if voters.len() - missing.len() < majority(voters.len()) {
         bail!(
             "{source} may lack committed records of {} {}: also pass the log directories of all \
-             other voters. If those are lost, use `kraftd recover`",
+             other voters. If those directories are lost, use `kraftd recover`",
             form(missing.len(), "voter", "voters"),
             list(missing)
         );
@@ -128,7 +129,8 @@ pub(super) fn check_stopped(plan: &Plan) -> anyhow::Result<()> {
             PortState::Accepts => {
                 bail!(
                     "node {id} still listens at {address}: stop all nodes, and copy their \
-                     directories again. If only a proxy listens there, use `kraftd recover`"
+                     directories again. If the node is down and a proxy listens at that address, \
+                     use `kraftd recover`"
                 );
             }
             PortState::Refuses => unknown.retain(|other| *other != id),

@@ -42,7 +42,8 @@ impl<'a> Folder<'a> {
         let (Some(identity), Some(run)) = (identity, Run::read(&path.join(PARTITION_DIR))?) else {
             bail!(
                 "{name} is not a complete folder written by `kraftd move` or `kraftd recover` of \
-                 this release: pass the folder of this node, such as NEW_DIR/node-11"
+                 this release: pass the directory that the command wrote for this node, such as \
+                 NEW_DIR/node-11"
             );
         };
         verified::check(path, phase).with_context(|| name.to_string())?;
@@ -50,7 +51,10 @@ impl<'a> Folder<'a> {
         let origin = Origin::Files(path.into());
         let past = origin.load(None, &mut phase("Reading"))?;
         if !is_unused(&past, run) {
-            bail!("a node has run on {name} and changed it: pass an unmodified copy of the folder");
+            bail!(
+                "a node has run on {name} and changed it: pass an unmodified copy of the \
+                 directory that `kraftd move` or `kraftd recover` wrote"
+            );
         }
         let file = path.join(NODE_FILE);
         let file = file.exists().then(|| NodeFile::read(&file)).transpose()?;

@@ -107,12 +107,13 @@ impl<'a> NewFiles<'a> {
         let new = Self::derive(old, &plan.new, overrides)?;
         for node in new.nodes.iter().filter(|node| node.file.is_controller()) {
             runtime::check_authorizer(image, node.file.get(AUTHORIZER).is_some())
-                .map_err(|why| anyhow!("node {}: {why:#}. Use --override", node.id))?;
+                .map_err(|why| anyhow!("node {}: {why:#}. Use --override for that", node.id))?;
         }
         if !missing.is_empty() {
             report::note(&format!(
                 "warning: --config lacks the server.properties of these brokers, so they get no \
-                 folder: {}. If they still exist, repeat this command with their files",
+                 folder under --to: {}. If the brokers still exist, repeat this command with their \
+                 server.properties in --config",
                 list(missing)
             ));
         }
@@ -244,7 +245,7 @@ impl<'a> NewFiles<'a> {
             writeln!(
                 out,
                 "\nThese configs differ between the old voters. Each new voter takes the value \
-                 from its source file above:"
+                 from the server.properties listed for it above:"
             )?;
         }
         differences
@@ -264,8 +265,8 @@ impl<'a> NewFiles<'a> {
         if !failing.is_empty() {
             format!(
                 "It is unknown whether these nodes can start: {}. Each needs its keystores and the \
-                 other files that its config refers to. Run --dry-run on each node's machine, as \
-                 its user and with its KAFKA_OPTS.",
+                 other files that its config refers to. Run --dry-run on each node's machine, with \
+                 the user and the KAFKA_OPTS of that node's service.",
                 list(failing)
             )
         } else if !missing.is_empty() {
@@ -284,8 +285,9 @@ impl<'a> NewFiles<'a> {
 fn refusal(node: &Derived<'_>, errors: &[Finding]) -> anyhow::Error {
     let lines = String::from_iter(errors.iter().map(|finding| format!("\n  {finding}")));
     anyhow!(
-        "node {} could not start with the config derived from {}. Edit the copy that you passed, \
-         or change only the voter's config with --override KEY=VALUE or --unset KEY:{lines}",
+        "node {} could not start with the config derived from {}. Edit the server.properties that \
+         you passed, or change only the new voter's config with --override KEY=VALUE or --unset \
+         KEY:{lines}",
         node.id,
         node.base.path.display()
     )

@@ -105,7 +105,7 @@ pub(super) fn prepare(args: &Request<'_>) -> anyhow::Result<Plan> {
     if limited < now {
         kept.notes.push(format!(
             "the clock is more than a year after the newest record, so the new log's offset and \
-             epoch jump ahead only as far as they would at {}",
+             epoch, which depend on the time, are calculated as if the time were {}",
             iso_time(limited)
         ));
     }
@@ -145,8 +145,8 @@ fn newest(paths: &[PathBuf], cluster_id: &str) -> anyhow::Result<Option<(PathBuf
         if !is_whole(&past) {
             past.notes.iter().for_each(|note| report::note(note));
             bail!(
-                "{} is empty or lacks records, so it cannot show what is lost: leave it \
-                 out; `kraftd state` shows its readable part",
+                "{} is empty or lacks records, so it cannot show what is lost: leave it out of \
+                 --compare. `kraftd state` shows the part that is readable",
                 path.display()
             );
         }

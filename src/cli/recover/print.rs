@@ -77,7 +77,7 @@ impl Plan {
         writeln!(
             out,
             "\nEvery change after offset {} ({}) is lost.\n\
-             Brokers discard the data of topics and replicas that were added later, and a leader\n\
+             Brokers no longer serve the topics and replicas that were added later, and a leader\n\
              that was replaced later can lead again, without the newer messages.\n\
              Stop all brokers first: a running broker DELETES the newer topics. Only a\n\
              stopped one keeps their partition directories as *-stray.",
@@ -93,7 +93,10 @@ impl Plan {
                 )?;
                 changes.write_text(out)
             }
-            None if self.other.is_some() => writeln!(out, "No compared copy has later changes."),
+            None if self.other.is_some() => writeln!(
+                out,
+                "No directory or backup in --compare has later changes."
+            ),
             None => writeln!(
                 out,
                 "To list such changes, pass the log directory of a broker with --compare."
@@ -140,7 +143,8 @@ impl Plan {
         if self.kept.lacks_records {
             writeln!(
                 out,
-                "\nWARNING: the source lacks records, see the notes above. A broker may have them."
+                "\nWARNING: the source lacks records, see the notes above. A broker's metadata log \
+                 may have the missing records."
             )?;
         }
         writeln!(out, "\nWritten and verified. Next:")?;
@@ -186,12 +190,12 @@ impl Plan {
             )),
             on(
                 new,
-                "run `kraftd apply DIRECTORY FILE` with the node's new directory and its \
+                "run `kraftd apply FOLDER FILE` with the node's new folder and its \
                  server.properties.",
             ),
             on(
                 former,
-                "run that command too, with any of the new directories.",
+                "run `kraftd apply` too, with any of the new folders.",
             ),
             Some(START.to_owned()),
         ];
@@ -203,7 +207,7 @@ impl Plan {
 const CARRIED_OVER: &str = "authorizer.class.name, super.users, allow.everyone.if.no.acl.found, \
     the security configs of the controller listener, delegation.token.secret.key, num.partitions, \
     default.replication.factor, min.insync.replicas, delete.topic.enable, \
-    unclean.leader.election.enable, and the other configs in docs/keys.md";
+    unclean.leader.election.enable, and the other configs in docs/configs.md";
 
 pub(super) const START: &str = "Start the voters, then the other brokers.";
 

@@ -24,7 +24,7 @@ use crate::observer::metadata::iso_time;
 #[derive(Debug, Args)]
 pub(in crate::cli) struct MoveArgs {
     /// The metadata log directory of each stopped node, or a copy of its meta.properties and its
-    /// __cluster_metadata-0. The command takes the most complete one.
+    /// __cluster_metadata-0. The command uses the most complete log.
     #[arg(value_name = "DIR", value_parser = path::parser())]
     #[arg(required_unless_present_all = ["config", "dry_run"])]
     sources: Vec<PathBuf>,
@@ -32,14 +32,14 @@ pub(in crate::cli) struct MoveArgs {
     #[arg(long, value_name = "FILE", num_args = 1.., value_parser = path::parser())]
     #[arg(conflicts_with = "listener")]
     config: Vec<PathBuf>,
-    /// Set a config for all new voters, or with ID: for one; may be repeated.
+    /// Set a config for all new voters, or only for voter ID; may be repeated.
     #[arg(long = "override", value_name = "[ID:]KEY=VALUE", requires = "config")]
     overrides: Vec<Override>,
-    /// Remove a config from all new voters, or with ID: from one; may be repeated.
+    /// Remove a config from all new voters, or only from voter ID; may be repeated.
     #[arg(long, value_name = "[ID:]KEY", requires = "config", value_parser = Override::unset)]
     unset: Vec<Override>,
     /// A new or empty directory, in which each node gets NEW_DIR/node-ID. Without --config, only
-    /// voters get a folder, and a single voter gets NEW_DIR itself.
+    /// voters get one, and a single voter gets NEW_DIR itself.
     #[arg(long, value_name = "NEW_DIR", value_parser = path::parser())]
     #[arg(required_unless_present = "dry_run")]
     to: Option<PathBuf>,
@@ -173,8 +173,8 @@ fn print(
     };
     let folders = new.ids().into_iter().map(|id| plan.directory(id));
     let apply = format!(
-        "Copy each folder to its node: {}. There, run `kraftd apply FOLDER FILE` with the path of \
-         the node's server.properties.",
+        "Copy each folder to its node: {}. On each node, run `kraftd apply FOLDER FILE` with the \
+         path of the node's server.properties.",
         list(folders.map(|folder| folder.display().to_string()))
     );
     print_steps([apply, START.to_owned()], out)

@@ -101,8 +101,8 @@ fn other_port(plan: &Plan, config: &Config) -> Option<String> {
     (recorded != own).then(|| {
         format!(
             "--initial-controllers gives node {id} the port {recorded}, but its controller \
-             listener has {own}. The other voters will connect to {recorded}. If that is wrong, \
-             format all of them again before their first start."
+             listener has {own}. The other voters will connect to {recorded}. If that port is \
+             wrong, format all voters again before their first start."
         )
     })
 }

@@ -42,7 +42,7 @@ pub(super) const KEYS: &[Key] = &[
     key("listeners", List, "PLAINTEXT://:9092").not_empty().per_broker()
         .about("`NAME://host:port` entries; an empty host listens on every address"),
     unset("advertised.listeners", List).not_empty()
-        .about("Addresses for peers, where they differ from `listeners`"),
+        .about("Addresses that other nodes use, if not those in `listeners`"),
     key("listener.security.protocol.map", String, PROTOCOL_MAP).per_broker()
         .about("`NAME:PROTOCOL` entries"),
     unset("inter.broker.listener.name", String).about("Validated, but only brokers use it"),
@@ -63,7 +63,7 @@ pub(super) const KEYS: &[Key] = &[
         .below(1, Unsupported, "makes elections repeat endlessly")
         // A vote is written to disk and travels to another machine and back.
         .below(50, Risky, "may make elections repeat endlessly")
-        .about("Time before an undecided election is retried, randomized up to double"),
+        .about("Timeout of an election, randomized between 1 and 2 times this value"),
     key("controller.quorum.election.backoff.max.ms", Int, "1000").min(0)
         .about("Maximum backoff after a lost election"),
     key("controller.quorum.fetch.timeout.ms", Int, "2000").min(0)
@@ -100,7 +100,7 @@ pub(super) const KEYS: &[Key] = &[
         .below(1_000, RiskyUnlessZero, "writes snapshots continuously")
         .about("Time after which a snapshot is written; 0: only by size"),
     key("metadata.max.retention.bytes", Long, "104857600")
-        .about("Size of log and snapshots above which old ones are deleted; -1: no limit"),
+        .about("Size limit of log plus snapshots; the oldest are deleted; -1: no limit"),
     key("metadata.max.retention.ms", Long, "604800000")
         .about("Age at which old snapshots are deleted; -1: never"),
     key("metadata.max.idle.interval.ms", Int, "500").min(0)
@@ -109,7 +109,7 @@ pub(super) const KEYS: &[Key] = &[
     unset("internal.metadata.log.segment.bytes", Int).internal()
         .about("Overrides `metadata.log.segment.bytes` without its minimum, for tests"),
     key("internal.metadata.delete.delay.millis", Long, "60000").internal()
-        .about("Time until a deleted snapshot is removed from the disk"),
+        .about("Delay before a deleted snapshot's file is removed"),
     key("broker.session.timeout.ms", Int, "9000")
         .below(1, Unsupported, "fences every broker immediately")
         .about("Time without a heartbeat after which a broker is fenced"),
@@ -131,9 +131,9 @@ pub(super) const KEYS: &[Key] = &[
         .about("Number of samples for the controller mutation quota"),
     key("controller.quota.window.size.seconds", Int, "1").min(1).about("Length of a quota sample"),
     key("unstable.feature.versions.enable", Boolean, "false").internal()
-        .about("Allows feature levels that are not released, for tests"),
+        .about("Allows unreleased feature levels, for tests"),
     key("unstable.api.versions.enable", Boolean, "false").internal()
-        .about("Lists feature levels that are not released in ApiVersions, for tests"),
+        .about("Lists unreleased feature levels in ApiVersions, for tests"),
     key("authorizer.class.name", String, "")
         .about("`org.apache.kafka.metadata.authorizer.StandardAuthorizer`, or empty for none"),
     key("super.users", String, "")
@@ -159,7 +159,7 @@ pub(super) const KEYS: &[Key] = &[
     key("max.connections.per.ip", Int, "2147483647").min(0).cluster_wide()
         .about("Connection limit per IP address"),
     key("max.connections.per.ip.overrides", String, "").cluster_wide()
-        .about("`host:count` overrides of that limit"),
+        .about("`host:count` overrides of the per-IP limit"),
     key("connections.max.idle.ms", Long, "600000")
         .about("Time after which an idle connection is closed"),
     key("connection.failed.authentication.delay.ms", Int, "100").min(0)
@@ -182,8 +182,7 @@ pub(super) const KEYS: &[Key] = &[
     unset("kraftd.http.listener", String)
         .about("`HOST:PORT` or `https://HOST:PORT` for health checks, metrics and the status page"),
     unset("kraftd.http.anonymous", String).one_of(&["health", "metrics", "all"])
-        .about("What HTTP serves without authentication; default: `all` on loopback, else \
-            `health`"),
+        .about("Pages that need no authentication; default: `all` on loopback, else `health`"),
     key("kraftd.http.hosts", List, "")
         .about("Additional host names that HTTP clients may use; `*` allows all"),
     key("kraftd.http.certificate.login", Boolean, "false")
@@ -195,19 +194,20 @@ pub(super) const KEYS: &[Key] = &[
     key("kraftd.accept.lost.vote", Boolean, "false")
         .about("Like `--accept-lost-vote`: recovery does not wait for unresponsive controllers"),
     key(LEADERSHIP, String, "normal").one_of(&["normal", "avoid", "prefer"]).cluster_wide()
-        .about("`avoid`: this voter leads only if no other can; `prefer`: it takes over \
-            leadership"),
+        .about("`avoid`: lead the quorum only if no other voter can; `prefer`: take over as \
+            leader"),
     key(SHUTDOWN_GUARD, Int, "0").range(0, 240_000).cluster_wide()
-        .about("Maximum delay of an unsafe broker shutdown; 0: off"),
+        .about("How long an unsafe broker shutdown is delayed at most; 0: off"),
     key(PROTECTIONS, Boolean, "true").cluster_wide()
-        .about("`false`: protections off, unless enabled by their own configs"),
+        .about("`false` disables each protection that its own config does not enable"),
     unset(CRASH_DETECTION, Boolean).cluster_wide()
-        .about("Fence a crashed broker immediately; default: on, except with unclean elections"),
+        .about("Fence a crashed broker immediately; default: on, unless its topics allow unclean \
+            elections"),
     key(TRUSTED_DISKS, List, "").rule(Rule::BrokerIdsOrAll).cluster_wide()
-        .about("Brokers whose replicas may lead from a new log directory; `*`: all, as in Kafka"),
+        .about("Brokers that may become leader with a new log directory; `*`: all, as in Kafka"),
     unset(COMPARE_MS, Int).range(0, 86_400_000).cluster_wide()
-        .about("Time an election after an unclean shutdown waits for each replica, even if down; \
-            0: no comparison"),
+        .about("After an unclean shutdown, how long to wait for each replica's log end, even if \
+            its broker is down; 0: off"),
     unset(BROKER_CLIENT_CONFIG, String).not_empty()
         .about("Client config with the controller's credentials for the brokers"),
     unset(BROKER_CLIENT_LISTENER, String).not_empty()
@@ -215,13 +215,13 @@ pub(super) const KEYS: &[Key] = &[
     key(SICK_ACTION, String, "report").one_of(&["report", "failover", "off"]).cluster_wide()
         .about("`failover`: move leadership away from a hung or unreachable broker"),
     key(SICK_BROKERS, List, "").rule(Rule::BrokerIds).cluster_wide()
-        .about("Brokers that `failover` excludes from leadership; set by the controller"),
+        .about("Sick brokers that are kept from leading; set by the controller"),
     key(DISK_WARN, Int, "90").range(1, 100).cluster_wide()
-        .about("Disk usage at which `status` warns, and below which `plan` keeps brokers"),
+        .about("Disk usage limit: `status` warns at it, and `plan` fills no broker beyond it"),
     key(PRODUCERS_WARN, Int, "100").min(1).cluster_wide()
-        .about("Sustained rate of new producers per second that counts as a flood"),
+        .about("New producers per second that, if sustained, cause a warning"),
     key(DEMOTED, List, "").rule(Rule::BrokerIds).cluster_wide()
-        .about("Brokers that lead only where no other replica can"),
+        .about("Brokers that lead a partition only if no other replica can"),
     key(PROTECTED_TOPICS, List, "").rule(Rule::Patterns).cluster_wide()
         .about("Topics that cannot be deleted, as regular expressions for the whole name"),
     unset(PARTITIONS_MAX, Int).min(1).cluster_wide()
@@ -232,13 +232,13 @@ pub(super) const KEYS: &[Key] = &[
         .one_of(&["immediate", "wait-for-sync"])
         .about("`wait-for-sync`: leadership returns to a broker only after it has caught up"),
     key("leader.imbalance.election.wait.for.sync.threshold.percent", Int, "0").range(0, 100)
-        .about("Percentage of its replicas that may still be out of sync"),
+        .about("Percentage of a broker's replicas that may still be out of sync"),
     key("leader.imbalance.election.wait.for.sync.max.wait.ms", Long, "1800000").min(0)
-        .about("Maximum wait for it to catch up; 0: no limit"),
+        .about("Maximum wait for a broker to catch up; 0: no limit"),
     unset("leader.imbalance.election.max.per.run", Int).min(1)
         .about("Maximum leader changes per periodic election"),
     key("kraftd.audit.records", Boolean, "false")
-        .about("Record each admin change's principal, address and request in the metadata log"),
+        .about("Record who made each admin change, and how, in the metadata log"),
     unset("kraftd.create.topic.policy.max.partitions", Int).min(1)
         .about("Maximum partitions of a new topic"),
     unset("kraftd.create.topic.policy.replication.factor.min", Int).range(1, 32_767)

@@ -41,7 +41,7 @@ pub(super) const TLS: &[Key] = &[
     key("kraftd.ssl.strict.certificates", Boolean, "false")
         .about("Rejects certificates that the JVM accepts but current TLS libraries do not"),
     key("kraftd.ssl.subject.names", String, "jdk25").one_of(&["jdk25", "jdk17"])
-        .about("JDK whose format of certificate subjects is used for principals"),
+        .about("Formats certificate subjects in principals as this JDK does"),
 ];
 
 #[rustfmt::skip]
@@ -66,13 +66,13 @@ pub(super) const SASL: &[Key] = &[
     key("sasl.kerberos.principal.to.local.rules", List, "DEFAULT").per_broker()
         .about("Maps Kerberos principals to user names"),
     key("sasl.login.refresh.window.factor", Double, "0.8").per_broker()
-        .about("Part of an OAUTHBEARER token's life after which it is renewed"),
+        .about("Fraction of a token's lifetime after which it is refreshed"),
     key("sasl.login.refresh.window.jitter", Double, "0.05").per_broker()
-        .about("Random addition to the window factor"),
+        .about("Jitter added to the refresh window factor"),
     key("sasl.login.refresh.min.period.seconds", Short, "60").per_broker()
-        .about("Shortest time between two renewals"),
+        .about("Minimum time between token refreshes"),
     key("sasl.login.refresh.buffer.seconds", Short, "300").per_broker()
-        .about("Time before a token's end by which it is renewed"),
+        .about("How long before expiry a token is refreshed"),
     unset("sasl.login.connect.timeout.ms", Int)
         .about("Timeout of connections to the token endpoint"),
     unset("sasl.login.read.timeout.ms", Int).about("Read timeout of the token endpoint"),
@@ -80,28 +80,28 @@ pub(super) const SASL: &[Key] = &[
         .about("First backoff after a failed token request"),
     key("sasl.login.retry.backoff.max.ms", Long, "10000").about("Longest login backoff"),
     unset("sasl.oauthbearer.jwks.endpoint.url", String)
-        .about("Address or file of the keys that sign tokens"),
+        .about("URL or file of the token signing keys (JWKS)"),
     key("sasl.oauthbearer.jwks.endpoint.refresh.ms", Long, "3600000")
         .about("Reload interval of the signing keys"),
     key("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", Long, "100")
-        .about("First backoff after a failed read of the signing keys"),
+        .about("Initial backoff after a failed JWKS request"),
     key("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", Long, "10000")
-        .about("Longest backoff for the signing keys"),
+        .about("Maximum backoff between JWKS requests"),
     key("sasl.oauthbearer.expected.audience", List, "")
-        .about("Audiences of which a token must have one"),
+        .about("A token must have one of these audiences"),
     unset("sasl.oauthbearer.expected.issuer", String).about("Issuer that a token must have"),
     key("sasl.oauthbearer.allow.unverified.audience", Boolean, "false")
-        .about("Accepts tokens without a check of their audience"),
+        .about("Skips the audience check of tokens"),
     key("sasl.oauthbearer.allow.unverified.issuer", Boolean, "false")
-        .about("Accepts tokens without a check of their issuer"),
+        .about("Skips the issuer check of tokens"),
     key("sasl.oauthbearer.clock.skew.seconds", Int, "30")
-        .about("Difference of clocks that is accepted"),
+        .about("Allowed clock skew"),
     key("sasl.oauthbearer.scope.claim.name", String, "scope")
-        .about("Checked, then ignored: scopes have no effect"),
+        .about("Validated, then ignored: scopes have no effect"),
     key("sasl.oauthbearer.sub.claim.name", String, "sub")
         .about("Claim with the name of the principal"),
     unset("sasl.oauthbearer.token.endpoint.url", String)
-        .about("Address or file from which this node gets its own tokens"),
+        .about("URL or file from which this node gets its tokens"),
     unset("sasl.oauthbearer.scope", String).about("Scope to request"),
     unset("sasl.oauthbearer.client.credentials.client.id", String)
         .about("Client id at the token endpoint"),
@@ -120,19 +120,19 @@ pub(super) const SASL: &[Key] = &[
     key("sasl.oauthbearer.assertion.claim.exp.seconds", Int, "300").range(0, 86_400)
         .about("Lifetime of assertions"),
     unset("sasl.oauthbearer.assertion.claim.iss", String)
-        .about("Issuer of assertions; with it, they replace the client secret"),
+        .about("Issuer of assertions; if set, assertions replace the client secret"),
     key("sasl.oauthbearer.assertion.claim.jti.include", Boolean, "false")
         .about("Whether assertions have a random id"),
     key("sasl.oauthbearer.assertion.claim.nbf.seconds", Int, "60").range(0, 3_600)
-        .about("Time before its creation from which an assertion is valid"),
+        .about("Seconds by which an assertion's `nbf` is backdated"),
     unset("sasl.oauthbearer.assertion.claim.sub", String)
         .about("Subject of assertions"),
     unset("sasl.oauthbearer.assertion.file", String)
-        .about("File with a finished assertion, which replaces the client secret"),
+        .about("File with a signed assertion, which replaces the client secret"),
     unset("sasl.oauthbearer.assertion.private.key.file", String)
         .about("PKCS#8 PEM file with the key that signs assertions"),
     unset("sasl.oauthbearer.assertion.private.key.passphrase", Password)
-        .about("Passphrase of that key"),
+        .about("Passphrase of the assertion key"),
     unset("sasl.oauthbearer.assertion.template.file", String)
         .about("JSON file with more `header` and `payload` members of assertions"),
 ];

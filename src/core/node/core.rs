@@ -574,7 +574,7 @@ impl Node {
 fn two_leaders(epoch: Epoch, [first, second]: [NodeId; 2]) -> String {
     format!(
         "Epoch {epoch} has two leaders, node {first} and node {second}, so their logs can diverge \
-         unnoticed. One of them has lost its data, or leads another quorum with the same cluster \
-         id; `kraftd quorum` shows the voters of the nodes that are still running"
+         unnoticed. One of the two nodes has lost its data, or leads another quorum with the same \
+         cluster id; `kraftd quorum` shows the voters of the nodes that are still running"
     )
 }

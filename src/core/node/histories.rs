@@ -43,10 +43,11 @@ pub(super) fn members(leading: &Leading, committed: &Image) -> Option<Vec<Member
 pub(super) fn other_quorum(member: NodeId) -> String {
     format!(
         "This node is the only voter of a quorum without topics, but node {member} belongs to \
-         another quorum of the same cluster. One of them was formatted with --standalone by \
-         mistake; `kraftd diff DIR DIR` shows what each has. If that is this node, move its \
-         directory away, format it with --no-initial-controllers and the cluster's id, start it, \
-         and follow `kraftd quorum`. Otherwise stop node {member}, and start this node again"
+         another quorum of the same cluster. One of the two nodes was formatted with --standalone \
+         by mistake; `kraftd diff DIR DIR` compares their metadata. If the mistake was on this \
+         node, move its directory away, format it with --no-initial-controllers and the cluster's \
+         id, start it, and do what `kraftd quorum` advises. Otherwise stop node {member}, and \
+         start this node again"
     )
 }
 
@@ -54,10 +55,10 @@ pub(super) fn other_run(voters: &[NodeId]) -> String {
     format!(
         "The directory of this node comes from a different run of `kraftd move` or `kraftd \
          recover` than the logs of these voters: {}. Two runs can erase each other's changes. If \
-         those voters serve your cluster, give this node its output directory from their run with \
-         `kraftd apply`; if that directory is lost, see docs/guide/voters.md#replace-a-voter. If \
-         they are still running on the directories that you want to replace, stop them and apply \
-         their output directories first",
+         those voters serve your cluster, give this node its folder from their run (the directory \
+         that the run wrote for this node) with `kraftd apply`. If that folder is lost, see \
+         docs/guide/voters.md#replace-a-voter. If those voters are still running on the \
+         directories that you want to replace, stop them and apply their output directories first",
         crate::types::format::list(voters)
     )
 }

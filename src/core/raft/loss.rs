@@ -116,9 +116,9 @@ impl fmt::Display for ProvenLoss {
             f,
             "Committed metadata is lost: node {0} has committed records up to offset {1}, and the \
              leader lacks those from offset {2} on. Stop node {0} before it restarts and drops \
-             them; its log directory is the source for `kraftd recover`. If that node is a \
-             controller, first rule out that it has an empty or outdated metadata log, or a wrong \
-             list of voters.",
+             those records: `kraftd recover` can restore them from its log directory. If that node \
+             is a controller, first rule out that it has an empty or outdated metadata log, or a \
+             wrong list of voters.",
             self.replica, self.committed, self.shared_end
         )
     }

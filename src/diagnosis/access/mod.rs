@@ -353,7 +353,7 @@ impl Question<'_> {
         own.notes.extend(
             self.principal
                 .is_none()
-                .then(|| format!("{rule} --cluster lists who has it.")),
+                .then(|| format!("{rule} --cluster lists the principals with that permission.")),
         );
         own
     }

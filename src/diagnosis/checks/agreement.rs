@@ -110,14 +110,14 @@ fn difference(subject: &Subject<'_>, key: &str, result: &str) -> Option<Finding>
 /// Without ACLs, a copy of these brokers' lines would lock the clients out everywhere.
 fn stray_authorizer(brokers: &[i32]) -> Finding {
     let text = format!(
-        "{} an authorizer, unlike most brokers. The cluster has no ACL, so clients may be denied \
-         there.",
+        "{} an authorizer, unlike most brokers. The cluster has no ACL, so such a broker may deny \
+         all clients.",
         brokers_have(brokers)
     );
     let advice = format!(
         "If the cluster is not meant to use ACLs, remove {AUTHORIZER} from these brokers and \
-         restart them. Otherwise set it on the controllers, and add the clients' ACLs before you \
-         change the other brokers."
+         restart them. Otherwise set that config on the controllers, and add the clients' ACLs \
+         before you change the other brokers."
     );
     Finding {
         brokers: brokers.to_vec(),
@@ -130,7 +130,8 @@ fn missing_authorizer(brokers: &[i32], controllers: &[i32]) -> Option<Finding> {
     let text = match (controllers.len(), brokers) {
         (0, []) => return None,
         (0, _) => format!(
-            "{} no authorizer, unlike other nodes, so any user can read and write there.",
+            "{} no authorizer, unlike other nodes, so any user can read and write on such a \
+             broker.",
             brokers_have(brokers)
         ),
         (total, _) => format!(

@@ -206,7 +206,8 @@ fn not_preferred(subject: &Subject<'_>) -> Option<Finding> {
             vec![Action::ElectPreferred.into()],
         ),
     };
-    let advice = format!("By default, the controller corrects this every 5 minutes. {ending}");
+    let advice =
+        format!("By default, the controller elects preferred leaders every 5 minutes. {ending}");
     (total > 0).then(|| Finding {
         brokers: waiting.map(|(id, _)| *id).collect(),
         remedies,
@@ -230,8 +231,8 @@ fn guard_off(subject: &Subject<'_>) -> Option<Finding> {
     let all = own::place(subject.image(), SHUTDOWN_GUARD);
     let text =
         format!("A cluster-wide dynamic config turns the shutdown guard off: {SHUTDOWN_GUARD}=0.");
-    let advice =
-        "After the maintenance, remove it so that the controllers' static config applies again:";
+    let advice = "After the maintenance, remove the dynamic config so that the controllers' \
+                  static config applies again:";
     (own::stored(subject.image(), SHUTDOWN_GUARD)? == "0").then(|| Finding {
         remedies: vec![Action::DeleteConfigs(all, vec![SHUTDOWN_GUARD.to_owned()]).into()],
         ..Finding::advice(Check::GuardOff, text, advice)

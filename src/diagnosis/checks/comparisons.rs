@@ -24,8 +24,8 @@ pub(super) fn of_loading_broker(subject: &Subject<'_>, finding: &Finding) -> Opt
     (finding.check == Check::BrokerDown && is_awaited && is_loading).then(|| {
         format!(
             "Broker {id} may still be loading its partitions: check its log. By default, the \
-             election waits for up to 5 minutes, and only while that process is running. Before \
-             you restart it, see docs/guide/power-cut.md#extend-the-wait."
+             election waits for up to 5 minutes, and only while the broker keeps running. Before \
+             you restart the broker, see docs/guide/power-cut.md#extend-the-wait."
         )
     })
 }
@@ -88,8 +88,8 @@ fn ended(subject: &Subject<'_>, doubt: Option<Doubt>) -> Option<Finding> {
     let meaning = match doubt {
         None => "Messages that all replicas had already lost cannot be recovered.",
         Some(Doubt::NoProof) => {
-            "The other replica has truncated the messages that the new leader lacked; they may all \
-             have been unacknowledged. Tell the owners of the topics."
+            "The other replica has truncated the messages that the new leader lacked; it is \
+             unknown whether any of them had been acknowledged. Tell the owners of the topics."
         }
         Some(Doubt::NoAnswer) => {
             "Tell the owners of the topics. `kraftd protections` shows whether the controller can \

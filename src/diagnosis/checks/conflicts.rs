@@ -47,8 +47,9 @@ fn timers(subject: &Subject<'_>) -> Option<Finding> {
         brokers_have(&brokers),
         intervals.first()?
     );
-    let advice = "A session must last for several heartbeats: the defaults are 2000 and 9000. \
-                  Correct one of the two configs, and restart the changed nodes one at a time.";
+    let advice = "A session must last for several heartbeats. Lower broker.heartbeat.interval.ms \
+                  on the brokers (default 2000) or raise broker.session.timeout.ms on the \
+                  controllers (default 9000), and restart the changed nodes one at a time.";
     Some(problem(Check::SettingConflict, brokers, text, advice))
 }
 
@@ -129,9 +130,9 @@ fn no_replication(subject: &Subject<'_>) -> Option<Finding> {
     }
     let shared = subject.replication_endpoint(brokers[0]).map(describe);
     let advice = format!(
-        "The brokers share the listener {}. Check its credentials, certificates and advertised \
-         addresses, and that the brokers' principal has CLUSTER_ACTION. Look for ReplicaFetcher \
-         errors in the brokers' logs.",
+        "The brokers replicate over the listener {}. Check its credentials, certificates and \
+         advertised addresses, and that the brokers' principal has CLUSTER_ACTION. Look for \
+         ReplicaFetcher errors in the brokers' logs.",
         shared.as_deref().unwrap_or("of inter.broker.listener.name")
     );
     let text = "Replication is stalled on every broker.".to_owned();

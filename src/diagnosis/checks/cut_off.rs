@@ -47,8 +47,8 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32) -> Option<Finding> {
         }
         Some(address) if !line.is_empty() && !line.contains(&address) => format!(
             "Its server.properties has {line}, but the active controller is at {address}. If that \
-             controller is missing there, list all controllers, and restart the broker. Otherwise \
-             check the network between the two."
+             controller is not in that list, list all controllers, and restart the broker. \
+             Otherwise check the network between the broker and that controller."
         ),
         _ => "Check the network from the broker to the controllers, their host names, and the \
               broker's credentials. Its log has the error."

@@ -148,8 +148,9 @@ pub(super) fn rescued(subject: &Subject<'_>) -> Option<Finding> {
         false => "",
     };
     let advice = format!(
-        "`kraftd history --topic {topic}` lists the elections. The log of broker {} {cause}. \
-         kraftd cannot keep a message that none of the responding replicas had.{consequence}",
+        "`kraftd history --topic {topic}` lists the elections. Kafka would have elected broker {}, \
+         whose log {cause}. kraftd cannot keep a message that none of the responding replicas \
+         had.{consequence}",
         rescue.choice.broker
     );
     let finding = Finding::advice(Check::RecentRescue, text, &advice);

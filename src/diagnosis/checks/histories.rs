@@ -23,12 +23,12 @@ pub fn stopped_voter(
     has_java_voter: bool,
 ) -> Option<Finding> {
     let give_up = "To discard this log while the other voters have a leader, stop the voter, move \
-                   its __cluster_metadata-0 away, and start it. If they have no leader, see \"Two \
-                   histories\" in docs/recovery.md.";
+                   its __cluster_metadata-0 away, and start it. If they have no leader, see \
+                   docs/recovery.md#conflicting-metadata-logs.";
     let choice = format!(
-        "Compare this log with those of the leader and of a broker, with `kraftd diff DIR DIR`. To \
-         keep it, follow \"Lost majority\" in docs/guide/emergencies.md with this directory as the \
-         source; the leader's metadata log is then lost. {give_up}"
+        "Run `kraftd diff DIR DIR` against the leader and a broker to see what only this log has. \
+         To keep it, follow \"Lost majority\" in docs/guide/emergencies.md with this directory as \
+         the source; the leader's metadata log is then lost. {give_up}"
     );
     let advice = match split.halt_scope {
         HaltScope::Quorum if has_java_voter => format!(
@@ -72,16 +72,16 @@ pub fn finding(split: HistoryConflict, side: impl Fn(NodeId) -> Option<Side>) ->
         None => format!("For voter {id}, run `kraftd state` on its directory."),
     });
     let start = match split.kept {
-        Some(id) => format!("The metadata log of voter {id} was chosen, but not on all voters."),
+        Some(id) => format!("Only some voters were restarted with --keep-history for voter {id}."),
         None => "Choose the voter whose metadata log to keep; the other log is lost. The longer \
                  log may have less metadata: compare them with `kraftd diff DIR DIR`."
             .to_owned(),
     };
     let advice = format!(
-        "{start} A broker that follows the discarded log must be stopped first, and loses the \
-         partitions that the chosen log lacks: see \"Two histories\" in docs/recovery.md. Then, if \
-         all voters run kraftd, restart each one with the same value in {} or in the option below. \
-         The value begins with the id of the chosen voter:",
+        "{start} First stop each broker that follows the log to be discarded. Such a broker loses \
+         the partitions that the chosen log lacks: see docs/recovery.md#conflicting-metadata-logs. \
+         Then, if all voters run kraftd, restart each one with the same value in {} or in the \
+         option below. The value begins with the id of the chosen voter:",
         Choice::VARIABLE
     );
     let choices = split.choices().into_iter();

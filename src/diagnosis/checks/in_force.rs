@@ -157,7 +157,7 @@ fn topic_finding(image: &Image, topic: &str, all: &[(i32, &Difference)]) -> Find
     .to_owned();
     advice += &warning(&undecided);
     if !undecided.is_empty() {
-        advice += " See docs/guide/inherited-settings.md#remove-an-inherited-setting.";
+        advice += " See docs/guide/inherited-configs.md#remove-an-inherited-config.";
     }
 
     // The controller ignores the removal of a config that it lacks, so the config is set first.
@@ -259,16 +259,16 @@ fn fix_refusal(id: i32, all: &[&Difference]) -> (String, Vec<Remedy>) {
         .filter_map(|own| Some((own.key.clone(), step(own)?.to_string())));
     let steps = Vec::from_iter(steps);
     if steps.is_empty() {
-        advice += " Its log names the config: search for \"Error updating\" or \"could not be \
-                   applied\", and correct that config with kafka-configs.sh.";
+        advice += " The broker's log names the rejected config: search for \"Error updating\" or \
+                   \"could not be applied\", and correct that config with kafka-configs.sh.";
         return (advice, Vec::new());
     }
 
     let entries = Vec::from_iter(steps.iter().map(|(key, value)| format!("{key}={value}")));
     advice += &format!(
         " One change can at most double or halve a thread count, so this broker accepts {}. \
-         Continue in such steps until you reach the values in the metadata. Also put them into its \
-         server.properties, or the broker rejects them again at its next restart",
+         Continue in such steps until you reach the values in the metadata. Also put the final \
+         values into its server.properties, or the broker rejects them again at its next restart",
         entries.join(",")
     );
     if !undecided.is_empty() {
@@ -285,8 +285,9 @@ fn fix_refusal(id: i32, all: &[&Difference]) -> (String, Vec<Remedy>) {
 fn remove_again(subject: &Subject<'_>, id: i32, all: &[&Difference]) -> (String, Vec<Remedy>) {
     let image = subject.image();
     let (undecided, harmless): (Vec<_>, Vec<_>) = all.iter().partition(|own| own.needs_decision());
-    let mut advice = "After a restart, a broker can get a removed config back from its metadata \
-                      snapshot. To fix that, delete the config again with kafka-configs.sh."
+    let mut advice = "When a broker restarts, it can reload a deleted dynamic config from its \
+                      metadata snapshot. Delete the configs named above again with \
+                      kafka-configs.sh --delete-config."
         .to_owned();
     advice += &warning(&undecided);
 

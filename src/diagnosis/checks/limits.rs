@@ -60,8 +60,8 @@ fn impossible_topic(
         count(total, "broker")
     );
     let advice = format!(
-        "They cannot create {topic}. Add brokers, or lower the value in server.properties and \
-         restart the brokers."
+        "The brokers cannot create {topic}. Add brokers, or lower that replication factor in \
+         server.properties and restart the brokers."
     );
     let is_wanted = !check.is_advice() || subject.scope == Scope::Cluster;
     is_wanted.then(|| Finding::of(check, text, &advice))
@@ -158,7 +158,7 @@ fn refused_value(subject: &Subject<'_>) -> Option<Finding> {
     } = &line;
     let text = format!("{owner} {key}={value}, which Kafka 4.4 refuses.");
     let advice = match line.stored_at {
-        Some(_) => "An upgraded broker does not apply it. Set at least 1048576 before the upgrade.",
+        Some(_) => "An upgraded broker ignores the value. Set at least 1048576 before the upgrade.",
         None => "An upgraded broker does not start. Set at least 1048576 in server.properties.",
     };
     (subject.scope == Scope::Cluster).then(|| Finding {

@@ -165,9 +165,8 @@ fn stuck(subject: &Subject<'_>, stuck: &Listed) -> Option<Finding> {
         }
         false => "Start the missing broker, or cancel the reassignment:",
         true => {
-            "If a reassignment only adds replicas, the tool of Kafka 3.9 cannot cancel it unless \
-             all original replicas are online. Start the missing broker, or cancel the \
-             reassignment:"
+            "Kafka 3.9's tool cannot cancel a reassignment that only adds replicas while an \
+             original replica is offline. Start the missing broker, or cancel the reassignment:"
         }
     };
     let mut finding = about(subject, stuck, (Check::ReassignmentStuck, what, advice))?;
@@ -220,8 +219,8 @@ pub(super) fn throttles(subject: &Subject<'_>, rates: &[&str]) -> Option<Finding
         ),
         false => (
             "a replication throttle, although no reassignment is running",
-            "On topics with throttled replicas, it slows a restarted broker's catch-up. Remove it \
-             while the broker is running.",
+            "On topics with throttled replicas, the throttle slows a restarted broker's catch-up. \
+             Remove the throttle while the broker is running.",
         ),
     };
     let text = format!("{owners} {what}.");

@@ -125,9 +125,9 @@ pub fn of_note(note: &BrokerNote) -> Option<Finding> {
     let (check, advice) = match note.kind() {
         NoteKind::Delayed => (
             Check::ShutdownHeld,
-            "The broker keeps serving clients meanwhile. To accept the outage and release all held \
-             brokers, set kraftd.shutdown.guard.ms=0 with kafka-configs.sh --entity-type brokers \
-             --entity-default.",
+            "The broker keeps serving clients meanwhile. To accept the outage and let all waiting \
+             brokers shut down, set kraftd.shutdown.guard.ms=0 with kafka-configs.sh --entity-type \
+             brokers --entity-default.",
         ),
         NoteKind::Refused => (
             Check::RegistrationRefused,
@@ -183,7 +183,7 @@ fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
         add(Check::Stale, Severity::Degraded, text, advice);
     }
     if let Some(loss) = status.proven_loss {
-        let advice = "Follow \"After a loss\" in the manual's page on recovery.";
+        let advice = "Follow docs/recovery.md#after-a-loss.";
         add(
             Check::MetadataLost,
             Severity::Critical,

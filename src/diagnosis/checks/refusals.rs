@@ -121,14 +121,15 @@ fn words(attempt: &Attempt) -> (&'static str, &'static str) {
     match attempt.stage {
         Stage::Connection => (
             "connection",
-            "If the client is your node, compare its listener.security.protocol.map and its ssl.* \
-             configs with those of the controller. Producers and consumers must connect to \
-             brokers.",
+            "If the client is one of your brokers or controllers, compare its \
+             listener.security.protocol.map and its ssl.* configs with those of the controller. \
+             Producers and consumers must connect to brokers.",
         ),
         Stage::Login => (
             "authentication attempt",
-            "If the client is your node, check its listener.security.protocol.map, its \
-             sasl.mechanism.controller.protocol, and its sasl.jaas.config for that listener.",
+            "If the client is one of your brokers or controllers, check its \
+             listener.security.protocol.map, its sasl.mechanism.controller.protocol, and its \
+             sasl.jaas.config for that listener.",
         ),
         Stage::Authorization if !has_login(attempt) => (
             "request",
@@ -154,8 +155,8 @@ fn words(attempt: &Attempt) -> (&'static str, &'static str) {
         ),
         Stage::Request => (
             "request",
-            "Correct the request, or provide what it needs. For a topic that brokers create \
-             automatically, the values come from their server.properties, such as \
+            "Correct the request, or add what the cluster lacks, such as brokers. For a topic that \
+             brokers create automatically, the values come from their server.properties, such as \
              offsets.topic.replication.factor or default.replication.factor.",
         ),
         Stage::Registration => (

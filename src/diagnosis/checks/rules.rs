@@ -106,8 +106,8 @@ fn new_disks(subject: &Subject<'_>) -> Option<Finding> {
     );
     let who = (!brokers.is_empty()).then(|| brokers_have(&brokers))?;
     let text = format!(
-        "{who} a new disk. The replicas on it are not elected, because the other replicas would \
-         then truncate their messages."
+        "{who} a new disk. The replicas on it are not elected, because an empty leader would make \
+         the other replicas truncate their messages."
     );
     let compared = subject.notes(NoteKind::ComparedOnHold);
     let numbers = compared.filter(|it| brokers.contains(&it.broker.0));
@@ -115,7 +115,7 @@ fn new_disks(subject: &Subject<'_>) -> Option<Finding> {
     let advice = format!(
         "{numbers}Bring the old disk back, or elect another replica with `kraftd elect`. Do not \
          enable unclean elections: the empty replica could become leader. If the new disk is a \
-         copy, or stays beside the old one, see docs/guide/emergencies.md#a-disk-was-replaced."
+         copy of the old one, or you keep both, see docs/guide/emergencies.md#a-disk-was-replaced."
     );
     Some(Finding {
         brokers,
@@ -163,7 +163,7 @@ fn trusted_disks(subject: &Subject<'_>) -> Option<Finding> {
          {TRUSTED_DISKS}={}.",
         quote(value)
     );
-    let advice = "Once the copied replicas have become leaders, remove the config:";
+    let advice = "Once the replicas on the copied disks lead their partitions, remove the config:";
     Some(reminder(
         subject,
         TRUSTED_DISKS,
@@ -187,7 +187,7 @@ fn demoted(subject: &Subject<'_>) -> Option<Finding> {
     };
     let advice = format!(
         "A partition without another in-sync replica keeps its leader. To end the demotion, remove \
-         {DEMOTED}."
+         the config {DEMOTED}."
     );
     Some(reminder(
         subject,
@@ -341,7 +341,7 @@ fn unqueried(subject: &Subject<'_>) -> Vec<Finding> {
             brokers_have(&brokers)
         );
         let advice = format!(
-            "{cure}; see docs/leaders.md#access-to-the-brokers. A controller reads \
+            "{cure}; see docs/protection-rules.md#access-to-the-brokers. A controller reads \
              kraftd.broker.client.* and the client config only at startup. {COMPARE_MS}=0 turns \
              these queries off."
         );

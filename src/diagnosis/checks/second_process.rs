@@ -27,8 +27,8 @@ pub(crate) fn finding(image: &Image, noted: &BrokerNote) -> Finding {
     let advice = format!(
         "Keep broker {id} running: if it stops, the second process would get the id without the \
          data. Stop the process that keeps logging DUPLICATE_BROKER_REGISTRATION. Do not format \
-         its directories: if it has run as broker {id} before, they may hold the only copy of some \
-         messages. This finding stays for half a minute after its last attempt."
+         the directories of that process: if it has run as broker {id} before, they may hold the \
+         only copy of some messages. This finding stays for half a minute after its last attempt."
     );
     Finding {
         brokers: vec![id.0],

@@ -159,9 +159,9 @@ fn cure(
         Winner::Cluster if key == MIN_ISR && is_calm => {
             let all = ConfigResource::all_brokers();
             let advice = "If server.properties is right, change the dynamic default. The change \
-                          applies at once to all topics without an override. Unless such a topic \
-                          has more replicas than the new minimum, it rejects acks=all during each \
-                          restart:";
+                          applies at once to all topics without an override. Such a topic needs \
+                          more replicas than the new minimum, or it rejects acks=all during each \
+                          broker restart:";
             return (
                 advice,
                 Some(Action::SetConfig(all, key.clone(), value.clone())),
@@ -176,8 +176,9 @@ fn cure(
              delete messages that they now retain."
         }
         Winner::Broker | Winner::Cluster if key == UNCLEAN => {
-            "Correct server.properties. If you remove the dynamic config instead, the static \
-             config of the controllers decides about unclean elections, not that of the brokers."
+            "Correct server.properties. If you remove the dynamic config instead, the controllers' \
+             server.properties decides whether unclean elections are enabled; the brokers' value \
+             has no effect."
         }
         Winner::Broker => {
             "Correct server.properties or, if it is right, remove the dynamic config with \
@@ -198,8 +199,8 @@ fn cure(
              controller's server.properties."
         }
         Winner::Controller if key == UNCLEAN && value.eq_ignore_ascii_case("true") => {
-            "Remove the property. Do not copy it to the controllers: there it would let all topics \
-             lose acknowledged messages."
+            "Remove the property from the brokers' server.properties. Do not copy it to the \
+             controllers: there it would let all topics lose acknowledged messages."
         }
         Winner::Controller => {
             "If you want the brokers' value for the whole cluster, set it in the controllers' \
@@ -256,9 +257,10 @@ fn not_dynamic(image: &Image) -> Option<Finding> {
         "A read-only config is set dynamically, so brokers ignore it: {}.",
         listed(&found)
     );
-    let advice = "Remove the dynamic config with kafka-configs.sh --delete-config; with the tool \
-                  of Kafka 3.9, any other change removes it instead. The config works only in \
-                  server.properties, where a shorter retention would delete messages.";
+    let advice = "Remove the dynamic config with kafka-configs.sh --delete-config; with \
+                  kafka-configs.sh of Kafka 3.9, change any other config instead, which also \
+                  removes this one. The config works only in server.properties, where a shorter \
+                  retention would delete messages.";
     (!found.is_empty()).then(|| Finding::advice(Check::SettingNotDynamic, text, advice))
 }
 
@@ -299,7 +301,13 @@ mod tests {
     #[test]
     fn file_does_not_lead_to_a_weaker_setting() {
         for (winner, key, values, part, has_command) in [
-            (Winner::Cluster, MIN_ISR, ["2", "1"], "each restart", true),
+            (
+                Winner::Cluster,
+                MIN_ISR,
+                ["2", "1"],
+                "each broker restart",
+                true,
+            ),
             (
                 Winner::Cluster,
                 MIN_ISR,

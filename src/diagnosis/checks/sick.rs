@@ -42,8 +42,8 @@ fn open_suspicion(subject: &Subject<'_>, sick: &BTreeMap<i32, Diagnosis>) -> Opt
         "{} stopped replicating while still in the ISR, so writes with acks=all may wait.",
         brokers_have(&brokers)
     );
-    let advice = "The command ended before it could find the cause. Run it again, and do not stop \
-         any other broker.";
+    let advice = "This command did not watch the cluster for long enough to find the cause. Run it \
+         again, and do not stop any other broker.";
     (sick.is_empty() && !brokers.is_empty() && subject.concerns(&brokers)).then(|| Finding {
         brokers,
         ..Finding::new(Check::BrokerSick, Severity::Unknown, text, advice)
@@ -259,7 +259,7 @@ fn cure(subject: &Subject<'_>, diagnosis: &Diagnosis, blocks: bool) -> (String, 
                 .chain(diagnosis.peers.iter().map(|it| it.0));
             return (
                 "Check the disks and the logs of the named brokers, and the network between them. \
-                 Check again after a minute: an ISR change can reveal the cause."
+                 Run `kraftd status` again after a minute: an ISR change can reveal the cause."
                     .to_owned(),
                 named.map(|id| Action::Inspect(id).into()).collect(),
             );
@@ -277,8 +277,9 @@ fn cure(subject: &Subject<'_>, diagnosis: &Diagnosis, blocks: bool) -> (String, 
         Illness::Lagging => {
             return inspect(format!(
                 "Check the disks of broker {id} and its connections to those leaders. If a disk \
-                 hangs, the partitions that it leads take no writes either. Check again after a \
-                 minute: the leaders drop the broker from their ISRs, which reveals a hung disk."
+                 hangs, the partitions that this broker leads take no writes either. Run `kraftd \
+                 status` again after a minute: it can detect a hung disk once the leaders have \
+                 dropped the broker from their ISRs."
             ));
         }
     };
@@ -333,7 +334,8 @@ fn awaits_trial(subject: &Subject<'_>, id: i32) -> Finding {
     let kept = match subject.counts.brokers.get(&id).map_or(0, |it| it.leaders) {
         0 => String::new(),
         led => format!(
-            " It leads {}, on probation or because no other replica can lead.",
+            " It leads {}, as a test of its health (probation) or because no other replica can \
+             lead.",
             count(led, "partition")
         ),
     };
@@ -342,8 +344,9 @@ fn awaits_trial(subject: &Subject<'_>, id: i32) -> Finding {
     );
     let advice = format!(
         "Check its disks, and that the other brokers can reach it; the controller's log has the \
-         diagnosis. The broker gets its leadership back after a probation in which it leads one \
-         partition. To skip the probation after a repair, remove {SICK_BROKERS}:"
+         diagnosis. The broker gets its leadership back after a probation, in which it leads one \
+         partition as a test. To skip the probation after a repair, remove the config \
+         {SICK_BROKERS}:"
     );
     let place = own::place(subject.image(), SICK_BROKERS);
     let removal = Action::DeleteConfigs(place, vec![SICK_BROKERS.to_owned()]);

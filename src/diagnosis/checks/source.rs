@@ -56,15 +56,15 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
                 found.push(Finding::advice(
                     Check::NewerKafka,
                     "The metadata log has records that this release cannot read.".to_owned(),
-                    "Upgrade kraftd. Until then, the diagnostic commands use only what the brokers \
-                     report.",
+                    "Upgrade kraftd. Until then, commands such as `kraftd status` show only what \
+                     the brokers report.",
                 ));
             }
         }
         SourceKind::Files { end, strays } => {
             let end = files_end(*end, subject.now);
-            let text = format!("{end}; the quorum and later changes are unknown.");
-            let advice = "For the present state, use --bootstrap-controller.";
+            let text = format!("{end}.");
+            let advice = "For the quorum and later changes, use --bootstrap-controller.";
             found.push(unknown(Check::Stale, text, advice));
             let image = (!source.lacks_records).then(|| subject.image());
             found.extend(strays::findings(strays, image, subject.examples_max()));

@@ -39,14 +39,14 @@ impl Kind {
     const fn meaning(self) -> &'static str {
         match self {
             Self::Assigned => {
-                "This directory's metadata knows the topic id and has that replica on this broker, \
-                 so the partition may lack these messages, unless the folder was copied back or \
-                 the replica was reassigned here again."
+                "The metadata in this directory knows the topic id, and has that replica on this \
+                 broker. So the partition may lack these messages, unless the folder was copied \
+                 back or the replica was reassigned here again."
             }
             Self::UnknownTopic => {
-                "This directory's metadata does not know the topic id or the partition. Either the \
-                 topic was deleted while the broker was down, or the broker has started with the \
-                 wrong metadata."
+                "This directory's metadata does not know the topic id or the partition. The topic \
+                 was deleted while the broker was down, or the metadata was restored from an \
+                 older backup, or the broker has started with the wrong metadata."
             }
             Self::Unchecked => "The topic id could not be compared with the metadata.",
             Self::Moved => {

@@ -102,14 +102,14 @@ checks! {
         BrokerSick "broker-sick" Trouble [Leader Samples] +Restarts => KraftBrokerSick;
         /// Writes with `acks=all` wait for one follower.
         BrokerSlow "broker-slow" Outages [Delays] +Restarts => KraftBrokerSlow;
-        /// A cheap request to a broker took at least 2 s, and four times as long as at its peers.
+        /// A broker took 2 s or more for a simple request, and four times as long as its peers.
         BrokerUnresponsive "broker-unresponsive" Responses [Responses];
         /// A fenced broker responds to clients, but cannot reach the active controller.
         BrokerCutOff "broker-cut-off" Trouble [Settings] +Restarts => KraftBrokersFenced;
         /// Two attempts to reach a broker on the `--bootstrap-server` listener failed. If no
         /// advertised address works, as behind a tunnel, the verdict is Unknown.
         ListenerUnreachable "listener-unreachable" Listeners [Entrance] +Cause +Explains +Restarts;
-        /// A broker's heartbeat interval reaches the session timeout, a broker lacks the
+        /// A broker's heartbeat interval is at least the session timeout, a broker lacks the
         /// inter-broker listener, or `__consumer_offsets` has partitions that a running broker does
         /// not use.
         SettingConflict "setting-conflict" Outages|Conflicts [Settings VoterSettings Coordinators]
@@ -129,7 +129,7 @@ checks! {
         CoordinatorFailed "coordinator-failed" Outages [Coordinators];
         /// An open transaction blocks consumers for longer than `transaction.max.timeout.ms`.
         TransactionHanging "transaction-hanging" Outages [Transactions];
-        /// A broker's disk is nearly full, or confirmed growth fills it within minutes or hours.
+        /// A broker's disk is nearly full, or will fill within minutes or hours at a steady rate.
         DiskFilling "disk-filling" Outages [Disks] => KraftDiskFilling;
         /// Applications keep creating new producers at a high rate.
         ProducerFlood "producer-flood" Outages [History] => KraftProducerFlood;
@@ -152,7 +152,7 @@ checks! {
         SecondProcess "second-process" SecondProcess [Metadata OwnViews] +Cause;
         /// A kraftd controller keeps refusing a node that has another cluster id.
         FetchRefused "fetch-refused" Quorum [OwnViews] +Cause;
-        /// A kraftd controller keeps a replica on a new disk from leading.
+        /// A kraftd controller does not elect a replica on a new disk.
         DiskReplaced "disk-replaced" Safeguards [Metadata Leader] +Restarts;
         /// A broker has lost a log directory.
         DirectoryOffline "directory-offline" Trouble [Metadata] +Restarts;
@@ -170,7 +170,7 @@ checks! {
         /// size.
         ReassignmentBlocksWrites "reassignment-blocks-writes" Trouble [Moves TopicSettings]
             => KraftPartitionsBelowMinIsr;
-        /// An observer with broker access only reaches no broker.
+        /// `kraftd observe --bootstrap-server` cannot reach any broker.
         NoBroker "no-broker" Source [];
         /// The metadata may be outdated.
         Stale "stale" Quorum|Source [] => KraftNodeNotReady;
@@ -188,8 +188,8 @@ checks! {
         NoLeader "no-leader" Quorum [Leader] => KraftNoLeader;
         /// The metadata logs of the voters have diverged.
         TwoHistories "two-histories" Quorum [OwnViews];
-        /// The leader's disk hangs, and too few other voters fetch to commit without the leader; or
-        /// the leader has committed nothing since its election.
+        /// The leader has committed nothing since its election, or its disk hangs and the other
+        /// fetching voters are not a majority.
         CommitsStalled "commits-stalled" Quorum|Source [OwnViews] => KraftCommitsStalled;
         /// The volume of a kraftd controller has reached `kraftd.disk.warn.percent`, and has less
         /// than 2 GiB free.
@@ -218,7 +218,7 @@ checks! {
         Denied "denied" Quorum|Source [];
         /// A kraftd voter has had no response from another running voter for 5 s.
         BrokenLink "broken-link" Quorum [OwnViews] +Symptom;
-        /// A listed address belongs to a different cluster than the first.
+        /// The bootstrap addresses belong to different clusters.
         OtherCluster "other-cluster" Quorum [Voters];
         /// A node has the id of a voter and another directory id, as after a disk replacement.
         OtherDirectory "other-directory" Quorum [Voters];
@@ -231,8 +231,8 @@ checks! {
         /// The only replica of a partition started in another log directory in the last 24 hours.
         /// kraftd cannot see files that were deleted within a directory.
         PartitionEmptied "partition-emptied" Cluster [History] +Loss => KraftPartitionEmptied;
-        /// In the last 24 hours, an election passed over a longer log that was not provably better,
-        /// or a replica that did not respond.
+        /// In the last 24 hours, an election skipped a replica that did not respond, or whose log
+        /// was longer but not provably better.
         PossibleLoss "possible-loss" Cluster [History] +Loss => KraftPossibleLoss;
         /// A topic had an unclean election in the last 24 hours, apart from those in
         /// `recent-rescue`.
@@ -245,7 +245,7 @@ checks! {
         ProtectionOff "protection-off" Safeguards [Log Voters] => KraftProtectionOff;
         /// A kraftd controller has refused a client repeatedly.
         ClientRefused "client-refused" Quorum [OwnViews];
-        /// A broker has access to a kraftd leader only because the cluster has no ACL.
+        /// A kraftd controller authorizes a broker only because the cluster has no ACL.
         SuperUserMissing "super-user-missing" Safeguards [Log OwnViews] +Restarts;
         /// A broker's directory has `*-stray` partition folders.
         StrayPartitions "stray-partitions" Source [];
@@ -253,7 +253,7 @@ checks! {
         RackDistant "rack-distant" Outages [Delays];
         /// At its present rate, a disk is full within 10 minutes, but the growth is not confirmed.
         DiskGrowing "disk-growing" Outages [Disks];
-        /// A disk has reached `kraftd.disk.warn.percent`, but has time and space left.
+        /// A disk has reached `kraftd.disk.warn.percent`, but will not be full soon.
         DiskHigh "disk-high" Outages [Disks] => KraftDiskFilling;
         /// Nodes differ in a config that must match, such as `min.insync.replicas`, or the cluster
         /// has ACLs and a controller has no authorizer.
@@ -315,7 +315,7 @@ checks! {
         ControllerNotVoting "controller-not-voting" Quorum [Voters];
         /// The quorum has one or two voters, in a cluster of several brokers.
         FewVoters "few-voters" Cluster [Metadata Leader];
-        /// An override has turned the shutdown guard off.
+        /// A dynamic config turns the shutdown guard off.
         GuardOff "guard-off" Cluster [Log];
         /// A broker is in `kraftd.demoted.brokers`.
         BrokerDemoted "broker-demoted" Safeguards [Log Leader];
@@ -343,7 +343,7 @@ checks! {
         /// A broker sets a controller config, such as `num.partitions`, and the active controller
         /// has another value.
         SettingMisplaced "setting-misplaced" Settings [Settings VoterSettings];
-        /// A `kraftd.*` default blocks `kafka-configs.sh` of Kafka 3.9.
+        /// A dynamic `kraftd.*` config blocks `kafka-configs.sh` of Kafka 3.9.
         ConfigsToolBlocked "configs-tool-blocked" Settings [Log];
         /// All log directories of a broker are cordoned.
         BrokerCordoned "broker-cordoned" Cluster [Log];
@@ -354,8 +354,8 @@ checks! {
         /// In the last 24 hours, a comparison of all replicas confirmed the one that Kafka would
         /// elect.
         RecentComparison "recent-comparison" Cluster [History];
-        /// `__consumer_offsets` or `__transaction_state` was deleted in the last 24 hours; if the
-        /// topic was older than the log, the advice appears only once the topic is created again.
+        /// `__consumer_offsets` or `__transaction_state` was deleted in the last 24 hours. A topic
+        /// older than the retained metadata log is reported only once it is created again.
         InternalTopicDeleted "internal-topic-deleted" Cluster [History];
         /// The cluster has a feature level that this release does not know.
         NewerKafka "newer-kafka" Source [] => KraftViewIncomplete;

@@ -23,7 +23,7 @@ use crate::finding::Finding;
 use crate::remedies::Action;
 
 pub(crate) const STATE_MIN_ISR: &str = "Set a cluster-wide default, or tell kraftd the brokers' \
-    value: pass --min-isr or --bootstrap-server to a command or an observer, or set \
+    value: pass --min-isr or --bootstrap-server to this command or to `kraftd observe`, or set \
     min.insync.replicas in a controller's server.properties.";
 
 const SEGMENT_BYTES_MIN: &str = "1048576";
@@ -41,9 +41,9 @@ const fn words(weakness: Weakness) -> (Check, &'static str, &'static str) {
         ),
         Weakness::NoRestart => (
             Check::NoRestart,
-            "no more replicas than min.insync.replicas, so a broker restart stops writes with \
-             acks=all",
-            ADD_REPLICAS,
+            "as many replicas as min.insync.replicas, so any restart stops acks=all writes",
+            "Add replicas (`kraftd plan --topic NAME --replication-factor N`). With 3 or more \
+             replicas, you can instead lower min.insync.replicas by one.",
         ),
         Weakness::MinIsrAboveReplicas => (
             Check::MinIsrAboveReplicas,
@@ -59,7 +59,7 @@ const fn words(weakness: Weakness) -> (Check, &'static str, &'static str) {
         Weakness::UncleanElection => (
             Check::UncleanElection,
             "unclean elections enabled, which can lose acknowledged messages",
-            "Unless availability matters more than these messages, disable them.",
+            "Unless availability matters more than these messages, disable unclean elections.",
         ),
         Weakness::UnevenReplicas => (
             Check::UnevenReplicas,
@@ -189,9 +189,9 @@ fn of_weakness(
     let advice = match weakness {
         Weakness::UncleanElection if fences_early(subject) => format!(
             "{advice} If all replicas crash within seconds, such an election can also lose the \
-             writes that kraftd's early fencing allowed in between. Without \
-             {CRASH_DETECTION}=true, the brokers of such a topic are not fenced early after a \
-             crash; writes then wait for the session timeout."
+             writes that were accepted between the crashes, because kraftd fences a crashed broker \
+             early. Without {CRASH_DETECTION}=true, the brokers of such a topic are not fenced \
+             early after a crash; writes then wait for the session timeout."
         ),
         _ => advice.to_owned(),
     };

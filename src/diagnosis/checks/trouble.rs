@@ -112,8 +112,8 @@ fn mention_election(
     }
 }
 
-const WAIT_ADVICE: &str = "The wait lasts up to a minute after the start of a broker, up to 5 \
-    minutes while a broker loads its logs, or as long as kraftd.election.compare.ms says.";
+const WAIT_ADVICE: &str = "The election waits up to a minute after a broker starts, or up to 5 \
+    minutes while a broker loads its logs. kraftd.election.compare.ms sets another limit.";
 const REFILLED: &str = "Such a replica is refilled from its leader. An offline partition needs the \
     old disk or `kraftd elect`: do not enable unclean elections. See \
     docs/guide/emergencies.md#a-disk-was-replaced.";
@@ -307,11 +307,11 @@ fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Li
         finding.advice = format!("Stop broker {id} now: it is starting without a log directory.");
     }
     finding.advice += if subject.quorum().leader_has(Protection::ReplacedDisks) {
-        " If its data is lost, first elect another replica: on a new disk, it is elected only \
-         where unclean elections are enabled."
+        " If its data is lost, first elect another replica: on a new disk, this broker is elected \
+         only where unclean elections are enabled."
     } else {
-        " If its data is lost, first elect another replica: on a new disk, it can be elected and \
-         erase the other replicas."
+        " If its data is lost, first elect another replica: on a new disk, this broker can be \
+         elected and erase the other replicas."
     };
 }
 

@@ -55,9 +55,9 @@ fn min_isr_in_files(subject: &Subject<'_>) -> Option<Finding> {
     let equal = all.filter(|(_, own)| own.get(MIN_ISR) == Some(&value.to_string()));
     let are_equal = equal.count() == image.brokers().len();
     let advice = match are_equal {
-        true => "Before that step of a Kafka upgrade, set the value as the cluster-wide default:",
+        true => "Before you turn that feature on, set the value as the cluster-wide default:",
         false => {
-            "Before that step of a Kafka upgrade, choose one value, and set it as the cluster-wide \
+            "Before you turn that feature on, choose one value, and set it as the cluster-wide \
              default."
         }
     };

@@ -52,16 +52,17 @@ impl Obstacle {
                  --allow-unanswered elects without its response."
             ),
             Self::Undecided => "No replica is known to have all messages of the others, so you \
-                 must choose. Compare what each election would do, and name its broker with \
-                 --broker. --topic and --partition limit that choice."
+                 must choose. Compare what each election would do, and name the broker to elect \
+                 with --broker. --topic and --partition limit that choice."
                 .to_owned(),
-            Self::Unproven => "No log is provably the best, so a plain unclean election can take \
-                 a worse one. To elect the recommended replicas, run this command with \
-                 `--execute --accept-recommended`."
+            Self::Unproven => "No log is provably the best, so a plain unclean election can \
+                 choose a worse replica. To elect the recommended replicas, run this command \
+                 with `--execute --accept-recommended`."
                 .to_owned(),
             Self::Replaced(id) => format!(
                 "Broker {id} has messages that the broker given with --broker lacks, and a kraftd \
-                 controller would elect it instead. Name broker {id}, or stop it first."
+                 controller would elect broker {id} instead. Pass --broker {id}, or stop that \
+                 broker first."
             ),
             Self::Cordoned(id) => format!(
                 "The replica order must change, but the controller refuses an assignment with the \
@@ -69,24 +70,24 @@ impl Obstacle {
                  that order, then try again."
             ),
             Self::Empty(id) => format!(
-                "The replica on broker {id} is empty. Start another replica, or give up the \
-                 messages of the others with --allow-empty."
+                "The replica on broker {id} is empty. Start a broker with another replica, or pass \
+                 --allow-empty to elect the empty replica and lose the messages."
             ),
             Self::OnNewDisk(id) => format!(
-                "Broker {id} has the best log, but in a new directory. Start the other replicas, \
-                 then try again. If one cannot return, and only if you copied the files of all \
-                 partitions, set {TRUSTED_DISKS}={id} for all brokers. That config also lets each \
-                 empty replica of broker {id} become leader, and erase the replicas that do not \
-                 respond."
+                "Broker {id} has the best log, but in a new directory, which may be an incomplete \
+                 copy. Start the brokers with the other replicas, then try again. If one cannot \
+                 return, set {TRUSTED_DISKS}={id} as a cluster-wide dynamic config. Do that only \
+                 if you copied the files of all partitions: an empty replica of broker {id} could \
+                 then become leader too, and erase the replicas that do not respond."
             ),
             Self::Preferred(id) => format!(
-                "Kafka elects broker {id} in any order of the replicas, because it was the last \
-                 leader. Stop broker {id}, then try again."
+                "Reordering the replicas cannot help: Kafka would still elect broker {id}, \
+                 because it was the last leader. Stop broker {id}, then try again."
             ),
             Self::Comparing(id) => format!(
-                "The controller is comparing the logs. Unless it reaches the best replica too, it \
-                 will elect broker {id} with a worse log. To be safe, stop broker {id} now, then \
-                 try again."
+                "The controller is comparing the logs. If it cannot query the best replica, it \
+                 will elect broker {id}, which has a worse log. To be safe, stop broker {id} now, \
+                 then try again."
             ),
             Self::Demoted(id) => {
                 format!(
@@ -286,8 +287,8 @@ impl Case {
             let erased = match damages.all(|damage| damage.dropped.is_empty()) {
                 true => "",
                 false => {
-                    " The messages that its election erases were probably never acknowledged with \
-                     acks=all: a later leader continued without them."
+                    " Electing it truncates messages that were probably never acknowledged with \
+                     acks=all: the leader of a newer epoch did not have them either."
                 }
             };
             format!("The log of broker {id} has the latest epoch.{erased}")

@@ -56,11 +56,11 @@ pub struct Lack {
 }
 
 const GRANT: &str = "The principal needs DESCRIBE and DESCRIBE_CONFIGS on the cluster and on all \
-    topics, and no ACL that denies them: see docs/clients-port.md.";
+    topics, and no ACL that denies them: see docs/status.md#broker-access-only.";
 const START: &str = "Start or repair that broker, or use --bootstrap-controller. The brokers do \
     not list their ACLs, so kraftd cannot tell whether this principal sees all topics.";
-const USE_LOG: &str =
-    "Check again in a minute. Until then, only the controllers' metadata log has the full state.";
+const USE_LOG: &str = "Try again in a minute. Until then, only the controllers' metadata log has \
+    the full state.";
 
 impl Lack {
     const fn of_right(text: String) -> Self {

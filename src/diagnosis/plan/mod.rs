@@ -236,7 +236,10 @@ fn lack_of_space(space: &Space, loads: &[Load], moves: &[Move<'_>]) -> Vec<Strin
                 bytes(spare)
             )),
             false => (spare == 0 && load.replicas[0] <= load.replicas[1]).then(|| {
-                format!("Broker {id} is above {DISK_WARN}, so the plan copies no messages there.")
+                format!(
+                    "The disk usage of broker {id} is above {DISK_WARN}, so the plan copies no \
+                     messages there."
+                )
             }),
         }
     });
@@ -377,7 +380,7 @@ const REASONS: [&str; 5] = [
     "cannot be reassigned without a leader",
     "cannot be changed until the current reassignment ends",
     "cannot be reassigned while another broker with a replica is down or cordoned; start or \
-     uncordon that one, or drain it too",
+     uncordon that broker, or drain it too",
     "cannot move all replicas: too few other brokers are usable",
     "cannot move all replicas without using fewer racks; --disable-rack-aware allows that",
 ];
@@ -462,7 +465,10 @@ fn warnings(
     let is_down = |id: &&i32| !runs(id) || request.silent.contains(id);
     let all = [
         refused.iter().find(is_down).map(|id| {
-            format!("Execute the plan without --throttle: Kafka's tool would wait for broker {id}.")
+            format!(
+                "Execute the plan without --throttle: kafka-reassign-partitions.sh would wait \
+                     for broker {id}, which is down."
+            )
         }),
         (!refused.is_empty()).then(|| {
             let who = brokers_have(&refused);

@@ -18,7 +18,7 @@ pub struct Exemption {
 
 impl Exemption {
     pub(super) const CHOICE: &str = "An earlier failover could lose messages in such a topic: see \
-        docs/guide/protections.md#crash-detection";
+        docs/guide/protections.md#on-by-default";
 
     /// `None` if no broker is exempt. Reads the partitions of the topics with unclean elections.
     pub fn find(image: &Image, settings: &Settings) -> Option<Self> {

@@ -437,7 +437,7 @@ fn login_remedy() -> String {
     format!(
         "Give the controller credentials for the brokers: set {BROKER_CLIENT_LISTENER} and \
          {BROKER_CLIENT_CONFIG} in its server.properties, and restart it. See \
-         docs/guide/switch.md#2-give-the-controllers-a-login"
+         docs/guide/switch.md#create-credentials-for-the-controllers"
     )
 }
 

@@ -392,7 +392,7 @@ impl Rights<'_> {
 
 fn denial(acl: &Acl) -> String {
     format!(
-        "No further ACL helps while this one applies to the controller's principal: {}.",
+        "No further ACL helps while this ACL applies to the controller's principal: {}.",
         describe(acl)
     )
 }

@@ -176,7 +176,7 @@ pub(super) fn replicas_left(forecast: &Forecast, nodes: &BTreeSet<i32>) -> Optio
             count(forecast.replicas, "replica")
         ),
         format!(
-            "`kraftd plan --drain {}` moves them.",
+            "`kraftd plan --drain {}` plans their reassignment.",
             list(ids).replace(' ', "")
         ),
     ];

@@ -319,7 +319,10 @@ fn transaction_is_not_aborted_while_its_coordinator_cannot_write() {
 
     cluster.take_offline(TRANSACTIONS, &[2], 2);
     let advice = cluster.finding("transaction-hanging").advice;
-    assert!(advice.contains("Do not abort it yet"), "{advice}");
+    assert!(
+        advice.contains("Do not abort the transaction yet"),
+        "{advice}"
+    );
 }
 
 #[test]

@@ -191,7 +191,7 @@ fn each_obstacle_has_its_sentence() {
             "1 partition (offline-0) cannot be reassigned without a leader.",
             "1 partition (moving-0) cannot be changed until the current reassignment ends.",
             "1 partition (beside-0) cannot be reassigned while another broker with a replica is \
-             down or cordoned; start or uncordon that one, or drain it too.",
+             down or cordoned; start or uncordon that broker, or drain it too.",
             "1 partition (full-0) cannot move all replicas: too few other brokers are usable.",
             "1 partition (spread-0) cannot move all replicas without using fewer racks; \
              --disable-rack-aware allows that.",

@@ -165,7 +165,7 @@ fn last_replica_in_sync_must_not_return_on_an_empty_disk() {
     cluster.take_offline("t", &[1], 1);
     cluster.change_broker(1, 1, 0);
     let advice = |cluster: &Cluster| cluster.finding("broker-down").advice;
-    assert!(advice(&cluster).contains("on a new disk, it can be elected and erase"));
+    assert!(advice(&cluster).contains("on a new disk, this broker can be elected and erase"));
     cluster.register(1, '-', 29);
     assert!(cluster.explained("t")[3].starts_with("Wait until broker 1"));
     cluster.add(RegisterBrokerRecord {

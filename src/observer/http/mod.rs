@@ -63,8 +63,8 @@ pub fn start(settings: Settings, security: Security) -> anyhow::Result<Server> {
         let (host, port) = (&address.host, address.port);
         anyhow!(
             "Cannot open HTTP on {host}:{port} ({error}). Stop any node that is still running \
-             there, or set another address with --http or kraftd.http.listener; both also override \
-             the port of a metrics exporter"
+             there, or set another address with --http or kraftd.http.listener. Either one also \
+             overrides the port of a metrics exporter"
         )
     };
     let mut builder = Builder::new_multi_thread();

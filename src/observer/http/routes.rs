@@ -205,7 +205,8 @@ impl Service {
                 }
                 let after = query.read("after", parse_after)?;
                 if after.is_none() && !live.published().is_current {
-                    let message = "This node has not caught up yet; try again, or give 'after'.";
+                    let message = "This node has not caught up yet; try again, or give an offset \
+                        in the parameter 'after'.";
                     return Err(Error::unavailable(message));
                 }
                 Ok(events::changes(live, after))
@@ -215,7 +216,7 @@ impl Service {
                 Some(selector) => self.image(reader, selector, &query(&["at"])?).await,
                 None => Err(Error::not_found(format!(
                     "No route '{}'; there are /, /livez, /readyz, /metrics, and below /api/v1: \
-                         status, access, can-stop, quorum, image, diff, changes.",
+                     status, access, can-stop, quorum, image, diff, changes.",
                     quote(path)
                 ))),
             },

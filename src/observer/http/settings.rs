@@ -188,8 +188,8 @@ impl Settings {
         if address.is_https {
             let loaded = load_tls(&scope).map_err(|mut findings| {
                 let rule = "means HTTPS, which needs valid TLS configs";
-                let fix = "correct them, or start the address with http:// to serve only what \
-                           kraftd.http.anonymous allows";
+                let fix = "correct the TLS configs, or start the address with http://, which \
+                    serves only what kraftd.http.anonymous allows";
                 let summary = Finding {
                     kind: FindingKind::Tls,
                     ..finding(Severity::Error, origin, rule, fix)
@@ -209,7 +209,8 @@ impl Settings {
         };
         if anonymous == Level::All && !address.is_loopback {
             let rule = "lets every client that reaches the port read the metadata, except secrets";
-            let fix = "remove it, unless the network or a proxy restricts access";
+            let fix = "remove kraftd.http.anonymous, unless the network or a proxy restricts \
+                access";
             findings.push(finding(Severity::Warning, ANONYMOUS, rule, fix));
         }
         Ok((

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use kraftd_core::image::PartitionValue;
 use kraftd_core::image::diff::{BrokerField, PartitionField};
+use kraftd_core::image::{ConfigResource, PartitionValue};
 use kraftd_core::records::audit::Audit;
 use kraftd_core::records::comparison::Doubt;
 use kraftd_core::types::features::METADATA_VERSION;
@@ -81,6 +81,9 @@ impl Sentence {
             {
                 (owner, format!(": {} {words}", it.key))
             }
+            (Change::Config(it), _) if it.resource == ConfigResource::all_brokers() => {
+                (Subject::None, format!("all brokers: {} {words}", it.key))
+            }
             (Change::Acl(..), _) => (Subject::None, format!("ACL {words}")),
             (Change::Feature(name, _), _) if name != METADATA_VERSION => {
                 (Subject::None, format!("feature {name} {words}"))
@@ -100,8 +103,8 @@ pub fn requester(by: &Audit) -> String {
 }
 
 /// Explains lines that lack a [`requester`].
-pub const NO_REQUESTER: &str = "Who made a change is recorded only by kraftd controllers with \
-                                kraftd.audit.records=true.";
+pub const NO_REQUESTER: &str = "Only kraftd controllers with kraftd.audit.records=true record who \
+    made a change.";
 
 /// Whether a change means nothing to an operator, or is part of the sentence of its topic.
 pub fn is_noise(change: &Change) -> bool {

@@ -140,7 +140,7 @@ impl RecentChanges {
         let since = clock(self.since, now);
         if self.shown.is_empty() {
             Some(format!(
-                "Recent changes: none since {since}; earlier ones may be missing."
+                "Recent changes affecting clients: none since {since}; older ones unknown."
             ))
         } else {
             Some(format!("Changes before {since} may be missing."))

@@ -180,7 +180,11 @@ pub fn text(report: &Report, doubt: Option<&str>) -> Vec<String> {
     let equal = count(counts.equal, "record");
     let mut text = Vec::from_iter(doubt.map(|why| format!("Unknown: {why}.")));
     if doubt.is_none() && report.is_partial() && counts.different == counts.known {
-        text.push("Partial: the log shows no restart of a broker that has partitions.".to_owned());
+        text.push(
+            "Partial: the metadata log has no restart of a broker with partitions, so the \
+             rehearsal could not compare how kraftd handles one."
+                .to_owned(),
+        );
     }
     text.push(match (doubt, counts.different) {
         (Some(_), 0) => format!("No difference in {equal} {scope}."),

@@ -103,7 +103,7 @@ impl Follow {
         let position = known.or_else(|| self.after_time.map(at_time)).or(saved);
         if position.is_none() && !text.is_empty() {
             bail!(
-                "{} has no offset: pass --from, or delete it",
+                "{} has no offset: pass --from, or delete the file",
                 path.display()
             );
         }

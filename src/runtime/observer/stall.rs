@@ -68,7 +68,7 @@ impl Stall {
         self.progress = None;
         if let Some(id) = leader {
             return Some(format!(
-                "Controller {id} leads, but sent no committed records for {} s \
+                "Controller {id} is the quorum leader, but sent no committed records for {} s \
                  (default.api.timeout.ms): check the quorum with `kraftd quorum`",
                 ms / 1_000
             ));

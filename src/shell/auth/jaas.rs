@@ -83,7 +83,7 @@ fn merge(scope: &Scope, entries: &[Entry], name: &str, module: &str) -> Result<E
             scope,
             Severity::Error,
             &rule,
-            &format!("add one with {module}"),
+            &format!("add an entry with {module}"),
         ));
     }
     // Java logs in with the user of either module, whatever the mechanism.

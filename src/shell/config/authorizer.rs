@@ -31,18 +31,22 @@ impl Review<'_> {
                 for key in [SUPER_USERS, ALLOW_EVERYONE] {
                     if self.values.is_set(key) {
                         let rule = "has no effect without authorizer.class.name";
-                        self.warn(key, rule, "set that property, or remove this one");
+                        self.warn(
+                            key,
+                            rule,
+                            "set authorizer.class.name, or remove this config",
+                        );
                     }
                 }
             }
             ZOOKEEPERS => {
-                let rule = "this authorizer needs ZooKeeper and was removed in 4.0";
+                let rule = "this authorizer needs ZooKeeper and was removed in Kafka 4.0";
                 self.error(CLASS, rule, &use_standard);
             }
             _ => {
                 let rule =
                     "authorizers are Java plugins; kraftd supports only Kafka's StandardAuthorizer";
-                let fix = format!("{use_standard}, or remove it to allow everything");
+                let fix = format!("{use_standard}, or remove the config to allow all requests");
                 self.find(Severity::Unsupported, CLASS, rule, &fix);
             }
         }
@@ -61,7 +65,11 @@ impl Review<'_> {
             others.any(|part| part.trim().starts_with("User:"))
         };
         if let Some(user) = users.iter().find(is_list) {
-            let rule = format!("has the user {}, which seems to be a list", quote(user));
+            let rule = format!(
+                "has the user {}, which seems to be a list of several \
+                users",
+                quote(user)
+            );
             self.warn(SUPER_USERS, &rule, "separate users by semicolons");
         }
         self.lockout(&users);
@@ -96,8 +104,8 @@ impl Review<'_> {
         let is_open = allows_everyone(self.values);
         let fate = match is_open {
             true => &format!(
-                "may depend on {ALLOW_EVERYONE}, so the first ACL on the cluster can lock \
-                 them out"
+                "might have access only through {ALLOW_EVERYONE}, so the first ACL on the cluster \
+                 resource can lock them out"
             ),
             false => "are denied unless an ACL allows them",
         };
@@ -107,7 +115,8 @@ impl Review<'_> {
                  listener {}: they {fate}",
                 quote(&first.name)
             );
-            let fix = "use a listener with client certificates or SASL, and add those principals";
+            let fix = "use a listener with client certificates or SASL, and add the principals of \
+                brokers and controllers to super.users";
             self.warn(SUPER_USERS, &rule, fix);
         } else if !is_anonymous && !users.iter().any(is_named) {
             let rule =

@@ -28,7 +28,7 @@ pub(crate) fn broker_file(values: &Values) -> Option<Finding> {
         Some([role]) if role == "broker" => (
             Severity::Unsupported,
             "kraftd runs only the controller role, and this is the config of a broker",
-            "start it with kafka-server-start.sh, and give kraftd a controller's config",
+            "start the broker with kafka-server-start.sh, and give kraftd a controller's config",
         ),
         None if !values.is_set(ROLES) && values.is_set("zookeeper.connect") => (
             Severity::Error,
@@ -143,8 +143,8 @@ impl<'a> Review<'a> {
             && known.keys().any(is_of_brokers)
             && !known.contains_key(&name.to_uppercase())
         {
-            let fix =
-                "correct the name, or add it there; `kraftd protections FILE` tests the connection";
+            let fix = "correct the name, or add the listener to the map; `kraftd protections \
+                FILE` tests the connection";
             self.warn(
                 BROKER_CLIENT_LISTENER,
                 "is not in listener.security.protocol.map",
@@ -200,7 +200,7 @@ impl<'a> Review<'a> {
         if entries.is_empty() && servers.is_empty() {
             self.error(
                 SERVERS,
-                "neither it nor controller.quorum.voters lists a controller",
+                "neither this config nor controller.quorum.voters lists a controller",
                 "set controller.quorum.bootstrap.servers to the host:port of the controllers",
             );
         }
@@ -215,8 +215,8 @@ impl<'a> Review<'a> {
                 Severity::Note,
                 SERVERS,
                 "has no effect on the quorum while controller.quorum.voters is set",
-                "remove it for a static quorum (kraft.version 0); otherwise remove \
-                 controller.quorum.voters",
+                "for a static quorum (kraft.version 0) remove this config; for a dynamic quorum \
+                 remove controller.quorum.voters",
             );
         }
     }
@@ -258,7 +258,7 @@ impl<'a> Review<'a> {
             return;
         }
         let rule = format!(
-            "has port {port} for this node, but its listener {} has port {}",
+            "has port {port} for this node, but the node's listener {} has port {}",
             quote(&listener.name),
             listener.port
         );
@@ -294,7 +294,7 @@ impl<'a> Review<'a> {
             let tolerated = (voters - 1) / 2;
             let fewer = voters - 1;
             let failures = counted(tolerated, "failure");
-            let rule = format!("{voters} voters tolerate {failures}, the same as {fewer}");
+            let rule = format!("{voters} voters tolerate {failures}, the same as {fewer} would");
             self.warn(VOTERS, &rule, "use an odd number of voters");
         }
     }
@@ -326,7 +326,11 @@ impl<'a> Review<'a> {
         let list = match listeners::endpoints(entries, &self.facts.protocols) {
             Ok(list) => list,
             Err(error) => {
-                self.refuse(key, &error, "correct the listener or the map");
+                self.refuse(
+                    key,
+                    &error,
+                    "correct the listener or listener.security.protocol.map",
+                );
                 return Vec::new();
             }
         };
@@ -334,7 +338,7 @@ impl<'a> Review<'a> {
             self.refuse(key, &error, "give each listener its own name");
         }
         if let Some(endpoint) = list.iter().find(|it| u16::try_from(it.port).is_err()) {
-            let rule = format!("has port {}, ports are from 0 to 65535", endpoint.port);
+            let rule = format!("has port {}, but ports are from 0 to 65535", endpoint.port);
             self.error(key, &rule, "correct the port");
         }
         let is_wildcard = |it: &ParsedEndpoint| it.host.as_deref() == Some(WILDCARD);
@@ -366,7 +370,7 @@ impl<'a> Review<'a> {
             self.error(
                 LISTENERS,
                 &format!("has {other}, but a controller has only controller listeners"),
-                "remove it, or add its name to controller.listener.names",
+                "remove that listener, or add its name to controller.listener.names",
             );
         }
     }
@@ -448,7 +452,7 @@ impl<'a> Review<'a> {
             self.error(
                 CONTROLLER_NAMES,
                 &format!("has {}, which is a listener of this broker", quote(name)),
-                "remove it from listeners, only controllers listen on it",
+                "remove it from listeners: only controllers open a controller listener",
             );
         }
         let has_protocol = |name: &str| self.facts.protocols.contains_key(&name.to_uppercase());
@@ -482,7 +486,8 @@ impl<'a> Review<'a> {
                 self.find(severity, INTER_BROKER, rule, "add it to the map");
             }
             if !self.has_role(Role::Broker) && self.names().contains(name) {
-                let rule = "is a controller listener, which has no effect, as in Kafka 3.9";
+                let rule = "is a controller listener; kraftd ignores this config, as Kafka 3.9 \
+                    does";
                 let fix = "remove it before you run Kafka 4 with this file";
                 self.find(Severity::Note, INTER_BROKER, rule, fix);
             }

@@ -59,8 +59,10 @@ pub(super) fn find(
             }
             Some(obstacle) => format!("is not served, since {obstacle}"),
             None if is_optional => {
-                fix = format!("with `kraftd start`, set {HTTP} to that address");
-                "is served only when kraftd is started under the name java".to_owned()
+                fix = format!("if you run `kraftd start`, set {HTTP} to that address");
+                "is served only when kraftd is started under the name java (in place of the \
+                 JVM)"
+                    .to_owned()
             }
             None => {
                 served = Some(exporter);
@@ -108,7 +110,8 @@ fn remote_jmx(jvm: &Options, is_java: bool) -> Option<Finding> {
         key: format!("-D{JMX_PORT}"),
         origin: None,
         value: Some(port.to_owned()),
-        rule: "is not opened, because kraftd has no JMX, so monitoring that reads it gets nothing"
+        rule: "is not opened, because kraftd has no JMX: monitoring that reads this port gets no \
+            metrics"
             .to_owned(),
         fix: format!("scrape /metrics at the port of the JMX exporter's agent, or at {HTTP}"),
     })

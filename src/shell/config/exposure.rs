@@ -57,8 +57,9 @@ impl Review<'_> {
         };
         let first = quote(first);
         let rule = format!(
-            "does not contain {first}, which other controllers connect to: that listener opens \
-             only after the ACLs are loaded, which requires an elected leader"
+            "does not contain {first}, which other controllers connect to: the quorum may never \
+             elect a leader, because that listener waits for the ACLs, and loading them needs a \
+             leader"
         );
         let fix = format!("add {first}, or remove the config to use the default");
         self.find(severity, EARLY_START, &rule, &fix);
@@ -104,8 +105,8 @@ impl Review<'_> {
         }
         if self.values.text(CLASS).is_none_or(str::is_empty) {
             let rule = format!(
-                "is not set, and other machines can reach {first}: every client that is accepted \
-                 there may change the cluster"
+                "is not set, and other machines can reach {first}: every client that this listener \
+                 accepts may change the cluster"
             );
             let fix = format!(
                 "set it to {STANDARD}, and {SUPER_USERS} to the principals of the \

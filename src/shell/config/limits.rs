@@ -66,7 +66,11 @@ impl Review<'_> {
         let idle = values.number("connections.max.idle.ms");
         if idle >= 0 && values.number(DELAY) >= idle {
             let rule = format!("must be below connections.max.idle.ms, which is {idle}");
-            self.error(DELAY, &rule, "lower the delay, or raise the idle time");
+            self.error(
+                DELAY,
+                &rule,
+                "lower this config, or raise connections.max.idle.ms",
+            );
         }
         for key in ["socket.send.buffer.bytes", "socket.receive.buffer.bytes"] {
             if values.number(key) < -1 || values.number(key) == 0 {
@@ -108,8 +112,8 @@ impl Review<'_> {
         if !values.is_set("log.dirs") && !values.is_set("log.dir") {
             let (rule, fix) = if values.is_set(METADATA_DIR) {
                 (
-                    "is not set, so a start also needs the formatted directory /tmp/kafka-logs, \
-                     which the system may clear",
+                    "is not set, so kraftd starts only if the default /tmp/kafka-logs is formatted \
+                     too, and the system may clear /tmp",
                     "set it to the value of metadata.log.dir",
                 )
             } else {
@@ -146,8 +150,8 @@ impl Review<'_> {
             "log.retention.hours",
         ];
         if values.milliseconds(&retention) == 0 {
-            let rule = "must not be 0, nor may log.retention.minutes or log.retention.hours; -1 \
-                means no limit";
+            let rule = "must not be 0, and neither must log.retention.minutes or \
+                log.retention.hours; -1 means no limit";
             self.error("log.retention.ms", rule, "correct the one that is set");
         }
     }
@@ -160,13 +164,18 @@ impl Review<'_> {
         let above = |key: &str| wait > values.number(key);
         if above("replica.socket.timeout.ms") || above("replica.lag.time.max.ms") {
             let rule = "must not be above replica.socket.timeout.ms or replica.lag.time.max.ms";
-            self.warn(WAIT, rule, "lower it for brokers");
+            self.warn(WAIT, rule, "lower it, or a broker rejects this config");
         }
         const BUFFER: &str = "log.cleaner.dedupe.buffer.size";
         let threads = values.number("log.cleaner.threads");
         if threads == 0 || values.number(BUFFER) / threads <= 1 << 20 {
             let rule = "must be above 1 MiB for each of log.cleaner.threads";
-            self.warn(BUFFER, rule, "raise it for brokers, or lower the threads");
+            self.warn(
+                BUFFER,
+                rule,
+                "raise it or lower log.cleaner.threads; otherwise a broker \
+                rejects this config",
+            );
         }
     }
 }

@@ -87,7 +87,7 @@ pub(crate) fn alter_config(values: &Values, findings: &mut Vec<Finding>) -> Alte
         && !has_rule
         && !values.texts().any(|(key, _)| key.starts_with(RANGE_PREFIX))
     {
-        let rule = "has no effect without a policy rule for configs";
+        let rule = "has no effect without a rule that restricts config changes";
         let fix = format!("set {ALLOWED_KEYS}, {DENIED_KEYS} or {RANGE_PREFIX}KEY");
         findings.push(values.finding(Severity::Error, RESOURCES, rule, &fix));
     }
@@ -107,7 +107,10 @@ fn unknown_keys(values: &Values, rules: &AlterConfigRules, findings: &mut Vec<Fi
                 "has {}, which Kafka 4.4 does not define for these resources",
                 some(&unknown)
             );
-            let fix = format!("correct it, or add its resource type to {RESOURCES}");
+            let fix = format!(
+                "correct the name, or add that config's resource type to \
+                {RESOURCES}"
+            );
             findings.push(values.finding(Severity::Warning, name, &rule, &fix));
         }
     };
@@ -203,7 +206,7 @@ mod tests {
             ),
             (
                 format!("{alter}.resources=BROKER"),
-                "has no effect without a policy rule",
+                "has no effect without a rule",
             ),
             (
                 format!("{alter}.range.=1..2"),

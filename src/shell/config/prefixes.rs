@@ -221,7 +221,11 @@ impl Review<'_> {
         match (it.key.reach(), it.mechanism) {
             (Reach::Node, _) => {
                 let rule = "has no effect with a listener prefix";
-                problem(Warning, rule, format!("set {plain}, or remove it"))
+                problem(
+                    Warning,
+                    rule,
+                    format!("set {plain} instead, or remove this config"),
+                )
             }
             (Reach::Listener, Some(_)) => {
                 let rule = "has no effect with a mechanism prefix";
@@ -255,7 +259,7 @@ impl Review<'_> {
             if !self.mechanisms(it.listener).contains(&mechanism) {
                 let mechanism = quote(&mechanism);
                 let rule = format!("has no effect: {name} does not enable {mechanism}");
-                let fix = format!("add it to {MECHANISMS}, or remove the config");
+                let fix = format!("add the mechanism to {MECHANISMS}, or remove the config");
                 return problem(Warning, rule, fix);
             }
         }

@@ -74,7 +74,8 @@ impl Source {
             .map_err(|malformed| refuse(malformed.line, malformed.to_string()))?;
         self.broken_line = properties::broken_continuation(&bytes).map(|line| {
             let rule = format!("line {line} has a space after its \\, so the value ends there");
-            let fix = "remove the space to continue the line, or both to end it";
+            let fix = "remove the space to continue the line, or remove the space and the \
+                backslash to end the value";
             finding(Severity::Warning, Some(line), rule, fix)
         });
 

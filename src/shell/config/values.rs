@@ -262,12 +262,12 @@ pub(crate) fn is_default(key: &Key, value: Option<&Value>) -> bool {
 fn plugin_fix(key: &Key) -> &'static str {
     match key.name {
         "alter.config.policy.class.name" | "create.topic.policy.class.name" => {
-            "express its rules with those configs before you remove it, or keep the Java \
-             controller; brokers do not enforce a policy"
+            "express the policy's rules with kraftd's policy configs before you remove the class, \
+             or keep the Java controller; brokers do not enforce a policy"
         }
         "client.quota.callback.class" => {
-            "keep the Java controller, or remove it here if it need not limit the creation and \
-             deletion of partitions"
+            "keep the Java controller, or remove this config from the controller if you need no \
+             quota on creating and deleting partitions"
         }
         _ => {
             "keep the Java controller; without the class, clients can get principals that differ \
@@ -288,13 +288,13 @@ pub(super) fn usage(key: &Key, value: Option<&Value>) -> Usage {
             Severity::Note,
             "turns controller_mutation_rate off, as in the Java controller; the plugin's quotas \
              apply only to brokers",
-            "set it only for brokers if that quota must apply",
+            "if you need controller_mutation_rate, set this config only on the brokers",
         ),
         Reader::Plugins => Usage::Problem(Severity::Unsupported, key.about, plugin_fix(key)),
         Reader::Java if unused::is_missed(key, value) => Usage::Problem(
             Severity::Warning,
             "has no effect in kraftd, which loads no Java class",
-            "keep it only for the Java controller, or if brokers share these configs",
+            "keep it only if the Java controller or brokers share these configs",
         ),
         Reader::Brokers if key.shipped == Some(&text) => Usage::Fine,
         Reader::Java | Reader::Brokers => Usage::Unused,

@@ -355,8 +355,8 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
             let late = |late: WaitError| {
                 Closing::Garbage(match late {
                     WaitError::Evicted => format!(
-                        "incomplete request held buffer memory that others need, {received} bytes \
-                         received (queued.max.request.bytes)"
+                        "incomplete request held buffer memory that other connections need, \
+                         {received} bytes received (queued.max.request.bytes)"
                     ),
                     WaitError::TimedOut => format!("incomplete request, {received} bytes received"),
                 })
@@ -439,8 +439,8 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
             let deadline = Instant::now() + FOREVER;
             let turn = wait_for(budget.exclusive(work), deadline, stall.as_ref()).await;
             working = Some(turn.map_err(|_| {
-                let reason =
-                    "queued request held buffer memory that others need (queued.max.request.bytes)";
+                let reason = "its queued request held buffer memory while other connections were \
+                     waiting for it (queued.max.request.bytes)";
                 Closing::Garbage(reason.to_owned())
             })?);
             if self.is_closed().await {

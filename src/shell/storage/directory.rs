@@ -282,10 +282,9 @@ fn unformatted_fault(options: &DirectoryOptions, dir: &Path, what: &str) -> Stor
         .as_deref()
         .unwrap_or_else(|| Path::new("server.properties"));
     let sentence = format!(
-        "{what} (have you formatted the directory {}? Run `kraftd format -t CLUSTER_ID -c {}`, for \
-         a quorum without controller.quorum.voters with one of --standalone, \
-         --initial-controllers or --no-initial-controllers; `kraftd random-uuid` makes a cluster \
-         id).",
+        "{what} (have you formatted the directory {}? Run `kraftd format -t CLUSTER_ID -c {}`. If \
+         controller.quorum.voters is not set, add one of --standalone, --initial-controllers or \
+         --no-initial-controllers. `kraftd random-uuid` makes a cluster id).",
         dir.display(),
         config.display()
     );
@@ -314,8 +313,8 @@ fn check_voter_directory(options: &DirectoryOptions, checked: &Checked, plan: &P
     let path = dir.join(META_PROPERTIES_FILE);
     let id = base64url(id);
     let sentence = format!(
-        "{} has no directory.id, but node {} is a voter with directory {id}: if this is that \
-         directory, add the line directory.id={id} to the file.",
+        "{} has no directory.id, but node {} is a voter with directory {id}: if this is the \
+         voter's original directory, add the line directory.id={id} to the file.",
         path.display(),
         options.node_id,
     );

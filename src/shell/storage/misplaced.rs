@@ -56,8 +56,9 @@ pub(crate) fn check<'a>(dir: impl Into<NamedPath<'a>>, own: &[&Path]) -> Result<
                 named.name_of(first).display(),
                 if more.is_empty() { "" } else { " and others" }
             ),
-            "if this node's data is there, use that directory instead, or replace the files of the \
-             outer directory with its files; otherwise move it out.",
+            "if the inner directory has this node's data, use that directory instead, or replace \
+             the outer directory's files with the inner one's. Otherwise move the inner directory \
+             elsewhere.",
         ),
     };
     Err(StorageFault::new(FaultKind::Identity, dir, what).with_help(help))

@@ -14,7 +14,7 @@ impl Drill {
         let text = block("power-cut.md", heading, position).text();
         let address = self.cluster.controller_addresses();
         self.sh(&format!(
-            "CONTROLLERS={address} CONTROLLER_LOGIN=/dev/null\n{text}"
+            "CONTROLLERS={address} CONTROLLER_CLIENT_CONFIG=/dev/null\n{text}"
         ));
     }
 

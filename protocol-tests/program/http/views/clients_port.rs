@@ -47,7 +47,7 @@ fn hidden_topic_keeps_only_its_broker_from_stopping() {
         brokers: |[.., last]| last.topics.push("secret"),
         ..HEALTHY
     });
-    let hidden = "Broker 14 has 1 topic that this login cannot see";
+    let hidden = "Broker 14 has 1 topic that this principal cannot see";
     await_answer(&site, "status", "", hidden);
     await_answer(&site, "can-stop", "node=14", hidden);
     await_answer(&site, "can-stop", "node=13", r#""answer":"yes""#);
@@ -106,8 +106,7 @@ fn observer_waits_for_its_first_broker_and_says_so() {
     let broker = format!("--bootstrap-server={HOST}:{}", site.closed_port);
     let observer = serve(&mut kraftd(&["observe", "--http", &page.address, &broker]));
     observer.output.await_line("trying again");
-    page.get("/")
-        .assert(503, "waits for the response of a broker");
+    page.get("/").assert(503, "Waiting for a broker to respond");
     relay(site.closed_port, site.brokers[0].port);
     page.await_text("/", "orders");
 }
@@ -124,11 +123,11 @@ fn old_metadata_is_never_healthy() {
         "",
         "lacks records that the quorum has committed",
     );
-    await_answer(&site, "can-stop", "node=13", "may be old");
+    await_answer(&site, "can-stop", "node=13", "may be outdated");
     site.client(View::ClientObserver)
         .unwrap()
         .get("/readyz")
-        .assert(503, "may be old");
+        .assert(503, "may be outdated");
 }
 
 #[test]
@@ -155,7 +154,7 @@ fn brokers_without_a_quorum_are_an_outage_and_get_one_query_each() {
     for broker in site.brokers.iter().chain(&site.brokers[..1]) {
         page.await_text(
             "/api/v1/status",
-            &format!(":{} gets no answer from an active", broker.port),
+            &format!(":{} gets no response from an active", broker.port),
         );
     }
     page.get("/metrics")
@@ -176,11 +175,11 @@ fn observer_takes_the_log_once_the_controllers_answer() {
         .assert(503, "needs the metadata log");
     let [controller, broker] = &site.client_options;
     for (words, text) in [
-        (&["quorum"][..], "A broker has passed on this report"),
+        (&["quorum"][..], "forwarded by a broker"),
         (&["history"], "The history needs the metadata log"),
         (
             &["access", "--topic=orders", "--operation=Read"],
-            "the ACLs come from a broker",
+            "the ACLs were read from a broker",
         ),
     ] {
         let ended = output(&[words, &[controller, broker]].concat());

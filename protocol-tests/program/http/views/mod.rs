@@ -124,7 +124,9 @@ impl Scene {
             }
         }
         let stop = site.document(view, "can-stop", &format!("node={}", site.leader));
-        let admits_gap = stop["text"].to_string().contains("links between voters");
+        let admits_gap = stop["text"]
+            .to_string()
+            .contains("connections between voters");
         let expected = if lacks_log && site.brokers[0].denies {
             "unknown"
         } else if self.can_leader_stop || (lacks_log && admits_gap) {

@@ -427,7 +427,10 @@ fn ghost_gets_the_remedy_of_its_metadata_version() {
         "kafka-cluster.sh unregister-controller",
     );
     survey.view(0).replication = None;
-    survey.shows(&["no-leader", "ghost-registration"], "Check again once");
+    survey.shows(
+        &["no-leader", "ghost-registration"],
+        "Run this command again once",
+    );
 }
 
 #[test]

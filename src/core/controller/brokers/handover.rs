@@ -394,7 +394,7 @@ fn remove_directories(image: &Image, id: NodeId, lost: &[Uuid]) -> Option<Versio
     let known = broker.directories.iter().copied();
     let left: Vec<Uuid> = known.filter(|it| !lost.contains(it)).collect();
     tracing::warn!(
-        "Log directories of broker {id} failed: {} offline, {} left",
+        "Log directories of broker {id} failed: {} offline, {} still online",
         lost.len(),
         left.len()
     );

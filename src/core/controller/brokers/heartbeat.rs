@@ -179,7 +179,8 @@ pub(in crate::controller) fn renew_session(
     let epoch = BrokerEpoch(request.broker_epoch);
     if let Ok(broker) = check_epoch(view, id, epoch) {
         tracing::warn!(
-            "A heartbeat of broker {id} was not processed in time, so its session was renewed"
+            "A heartbeat of broker {id} was not processed in time by this controller, so the \
+             controller renewed the session instead of fencing the broker"
         );
         soft.brokers.renew(id, epoch, view.now.instant);
         let offset = request.current_metadata_offset;

@@ -22,10 +22,10 @@ const OLD_ELR: &str = "Kafka 4.0 elects a last known leader that is fenced, and 
     when a replica is assigned to a directory";
 const NEW_DISK: &str = "kraftd does not elect a replica on a new disk while another replica has \
     the data";
-const BEST_COPY: &str = "after an unclean shutdown, kraftd compares the replicas first, so it \
-    elects later, and elects another replica if that one is proven more complete. If Java \
-    controllers wrote the log, check unclean.leader.election.enable in their server.properties \
-    instead";
+const BEST_COPY: &str = "after an unclean shutdown, kraftd compares the replicas first, so the \
+    election comes later. It elects a different replica than Kafka if that replica is proven more \
+    complete. If Java controllers wrote the log, check unclean.leader.election.enable in their \
+    server.properties instead";
 
 /// The kinds of decisions that a rehearsal can compare.
 const KINDS: [&str; 13] = [

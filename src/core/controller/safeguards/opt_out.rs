@@ -79,11 +79,11 @@ fn partition_at_risk_error(found: FoundPartition<'_>) -> ApiError {
     let topic = found.topic.name();
     let index = found.index;
     let message = format!(
-        "{topic}-{index} is offline. With {PROTECTIONS}=false, set dynamically or in a voter's \
-         server.properties, a replica with an empty disk or a shorter log could become its leader \
-         and truncate the other replicas. First bring the partition online: start its brokers with \
-         their disks, or choose a replica with `kraftd elect`. `kraftd status --topic {topic}` has \
-         the details."
+        "{topic}-{index} is offline. With {PROTECTIONS}=false (as a dynamic config or in a voter's \
+         server.properties), a replica with an empty disk or a shorter log could become its leader \
+         and make the other replicas truncate their logs. First bring the partition online: start \
+         its brokers with their disks, or choose a replica with `kraftd elect`. `kraftd status \
+         --topic {topic}` has the details."
     );
     ApiError::new(ErrorCode::PolicyViolation, message)
 }

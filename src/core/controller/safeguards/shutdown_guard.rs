@@ -110,8 +110,8 @@ impl ShutdownGuard {
             ShutdownImpact::NoAvoidableOutage => return ShutdownDecision::Proceed,
             ShutdownImpact::Deadlocked { harm } => {
                 tracing::warn!(
-                    "Allowing broker {id} to shut down, because it and other brokers are waiting \
-                     for each other, although {harm}"
+                    "Allowing broker {id} to shut down although {harm}, because it and other \
+                     brokers are waiting for each other"
                 );
                 return ShutdownDecision::Proceed;
             }

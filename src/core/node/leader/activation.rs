@@ -63,8 +63,8 @@ pub(super) fn report_active(view: &View<'_>, epoch: Epoch) {
         if Defaults::new(view.image, view.settings.min_isr()).is_guessed() {
             tracing::warn!(
                 "The shutdown guard assumes min.insync.replicas=1 for topics that do not set it: \
-                 set the brokers' value in this controller's server.properties, or as a \
-                 cluster-wide default"
+                 set min.insync.replicas to the brokers' value in this controller's \
+                 server.properties, or dynamically as a cluster-wide default"
             );
         }
     }

@@ -207,7 +207,7 @@ impl Node {
                 if !was_disk_full {
                     tracing::warn!(
                         "Cannot store the leader's snapshot {id}: {reason} This node cannot follow \
-                         the leader until there is space"
+                         the leader until its disk has free space"
                     );
                 }
                 self.drive(now, Input::SnapshotDiskFull(id), effects);

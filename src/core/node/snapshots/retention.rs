@@ -66,7 +66,7 @@ impl StoredFiles {
         let last = oldest.last_timestamp?;
         let ms = u64::try_from(now.0.saturating_sub(last.0)).unwrap_or(0);
         let allowed = rules.ms_max.filter(|allowed| ms > *allowed)?;
-        let why = format!("its newest record is {ms} ms old, more than {allowed}");
+        let why = format!("its newest record is {ms} ms old, more than the allowed {allowed} ms");
         Some((next.id, why))
     }
 }
@@ -141,7 +141,10 @@ mod tests {
         assert_eq!(stored.next_start(rules(-1, 500), Timestamp(1_500)), None);
         let (next, why) = stored.next_start(rules(-1, 500), Timestamp(1_501)).unwrap();
         assert_eq!(next, id(20));
-        assert_eq!(why, "its newest record is 501 ms old, more than 500");
+        assert_eq!(
+            why,
+            "its newest record is 501 ms old, more than the allowed 500 ms"
+        );
         assert_eq!(
             stored.next_start(rules(-1, 500), Timestamp(0)),
             None,

@@ -208,8 +208,8 @@ impl Raft {
         } else if error != RaftError::None {
             tracing::warn!(
                 code = %response.error,
-                "The leader rejected UpdateRaftVoter; if this repeats, check that it can connect \
-                 to the advertised.listeners of this node"
+                "The leader rejected UpdateRaftVoter; if this repeats, check that the leader can \
+                 connect to the advertised.listeners of this node"
             );
         }
     }
@@ -306,8 +306,8 @@ impl Raft {
                 "one of the two nodes belongs to another cluster: compare the cluster.id in their \
                  meta.properties, and the addresses in their configs"
             }
-            ErrorCode::ClusterAuthorizationFailed => "it does not authorize this node",
-            _ => "see its log",
+            ErrorCode::ClusterAuthorizationFailed => "that node does not authorize this node",
+            _ => "see that node's server log",
         };
         tracing::warn!(
             peer = %call.peer,

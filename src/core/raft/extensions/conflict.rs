@@ -453,13 +453,13 @@ impl ConflictDetector {
             }
             HaltScope::Quorum => format!(
                 "This node neither votes nor serves requests until you choose one of the logs. \
-                 Compare them with `kraftd quorum`. If all voters run kraftd, restart them with \
-                 --keep-history or {variable} set to {first} or {second}"
+                 Compare the logs with `kraftd quorum`. If all voters run kraftd, restart every \
+                 voter with --keep-history or {variable} set to {first} or {second}"
             ),
         };
         tracing::error!(
             epoch = conflict.epoch.0,
-            "{conflict}: {proof}. {consequence}; see \"Two histories\" in docs/recovery.md"
+            "{conflict}: {proof}. {consequence}; see docs/recovery.md#conflicting-metadata-logs"
         );
     }
 }

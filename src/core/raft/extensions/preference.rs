@@ -384,8 +384,8 @@ impl LeaderPreference {
             }
             TakeoverStage::AwaitingLeaderConnection if still_follows => {
                 tracing::warn!(
-                    "This node prefers to lead, but the leader does not connect to it: check its \
-                     advertised address, the firewalls and the credentials"
+                    "This node prefers to lead, but the leader does not connect to it: check this \
+                     node's advertised.listeners, the firewalls and the credentials"
                 );
                 TakeoverAction::None
             }

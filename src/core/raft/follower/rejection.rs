@@ -22,22 +22,22 @@ impl Rejection {
     pub(super) const fn advice(self, is_repeated: bool) -> Option<&'static str> {
         match self {
             Self::LostCommitted(_) => Some(
-                "the leader lost committed metadata: keep this node's metadata directory as it is, \
-                 stop the leader and restore its directory from a valid copy, or use `kraftd \
-                 recover` with this node's directory. If the loss was accepted, see \"After a \
-                 loss\" in docs/recovery.md. Before any of this, run `kraftd quorum`, because this \
-                 node may be the one with a wrong directory or list of voters",
+                "the leader lost committed metadata: keep this node's metadata directory as it is. \
+                 First run `kraftd quorum`, because this node may be the one with a wrong \
+                 directory or list of voters. If it is not, stop the leader and restore its \
+                 directory from a valid copy, or use `kraftd recover` with this node's directory. \
+                 If the loss was accepted, see \"After a loss\" in docs/recovery.md",
             ),
             Self::DifferentLog(_) => Some(
                 "one of the two nodes has the directory of another quorum, or a copy that lost \
-                 records: stop the one that also differs from the other voters; restore its \
-                 metadata directory from a valid copy, or, if the other voters are a majority \
-                 without it, move the directory away and format it again, so that it fetches the \
-                 log from them",
+                 records: stop the one that also differs from the other voters. Then restore its \
+                 metadata directory from a valid copy. Alternatively, if the other voters are a \
+                 majority without it, move the directory away and format it again; the node then \
+                 fetches the log from them",
             ),
             Self::InvalidResponse(_) if is_repeated => Some(
-                "stop the leader's process, so that another node leads; if its responses are \
-                 rejected too, check this node's metadata directory with kraftd fsck",
+                "stop the leader's process, so that another node leads; if the new leader's \
+                 responses are rejected too, check this node's metadata directory with kraftd fsck",
             ),
             Self::InvalidResponse(_) => None,
         }

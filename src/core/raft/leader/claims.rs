@@ -95,17 +95,17 @@ impl StaticVoterClaim {
         {
             tracing::warn!(
                 "Voter {id} does not count toward the majority: two processes are fetching with \
-                 its id, from the directories {} and {directory}. Stop the one that is not the \
-                 controller, and give it another node.id",
+                 its id, from the directories {} and {directory}. Stop the process that is not the \
+                 real voter, and give it another node.id",
                 base64url(other)
             );
             self.warned_at = Some(now);
         } else if now.since(self.since) >= CONFIRMATION_WARNING_MS {
             tracing::warn!(
                 "Voter {id} does not count toward the majority: a process is fetching with its id \
-                 from the directory {directory}, but no controller at its address confirms that \
-                 directory. If that process is the voter, check controller.quorum.voters, the \
-                 network and the credentials; otherwise give it another node.id"
+                 from the directory {directory}, but no controller at the voter's address confirms \
+                 that directory. If that process is the voter, check controller.quorum.voters, the \
+                 network and the credentials; otherwise give the process another node.id"
             );
             self.warned_at = Some(now);
         }
@@ -161,8 +161,8 @@ impl StaticVoterClaims {
         if claim.warned_at.take().is_some() {
             let directory = base64url(claim.directory);
             tracing::info!(
-                "Voter {id} counts again: the controller at its address confirmed directory \
-                 {directory}"
+                "Voter {id} counts again toward the majority: the controller at its address \
+                 confirmed directory {directory}"
             );
         }
         true

@@ -124,9 +124,10 @@ impl ReplicaProgress {
         } else if let Some(known) = self.contradicted_end(voter, offset, now) {
             self.recovering_voters.insert(voter, leader_end);
             tracing::warn!(
-                "Voter {id} fetches from offset {offset}, but acknowledged records below {known}: \
-                 its disk lost data, or two nodes use its id. Keep the other voters running until \
-                 `kafka-metadata-quorum.sh describe --replication` shows that it has caught up"
+                "Voter {id} is fetching from offset {offset}, but it had already acknowledged \
+                 records up to offset {known}: its disk lost data, or two nodes use its id. Keep \
+                 the other voters running until `kafka-metadata-quorum.sh describe --replication` \
+                 shows that this voter has caught up"
             );
         }
     }

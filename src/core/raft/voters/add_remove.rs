@@ -472,9 +472,10 @@ impl LeaderContext<'_> {
             let [remove, add] = replace_voter_commands(&format!("{host}:{port}"), None, voter.key);
             tracing::warn!(
                 "Node {} fetches with directory id {}, but the voter has directory id {}, so the \
-                 node does not vote. If its disk was replaced, run `{remove}`, then `{add}`; \
-                 controller.quorum.auto.join.enable=true on that node does both. If the voter is \
-                 still running, keep it: a broker or another controller has its id",
+                 node does not vote. If the node's disk was replaced, run `{remove}`, then \
+                 `{add}`; controller.quorum.auto.join.enable=true on that node does both. If the \
+                 original voter is still running, do not remove it: a broker or another controller \
+                 is using the same node.id",
                 observer.id,
                 base64url(observer.directory),
                 base64url(voter.key.directory),

@@ -103,7 +103,7 @@ pub(super) fn track_alternating_endpoints(
     (last.as_ref() == Some(&new.endpoints)).then(|| {
         format!(
             "voter {} alternates between {} and {}: two nodes run with its id and directory.id, \
-             one of them with a copy of the directory; stop the copy",
+             one of them with a copy of the directory; stop the node that uses the copy",
             new.key.id,
             format_urls(&old.endpoints),
             format_urls(&new.endpoints)

@@ -109,7 +109,7 @@ fn grown_topic(subject: &Subject<'_>, id: i32, first: &Stall, names: &str) -> Op
         first.topic
     );
     let advice = "If the partitions were added while the brokers were running, groups work until a \
-                  restart. A restarted broker looks for each group in another partition, so the \
+                  restart. A restarted broker maps each group to a different partition, so the \
                   groups lose their offsets: save the offsets with kafka-consumer-groups.sh first. \
                   If all brokers have restarted since, search this broker's log for \"Failed to \
                   load\".";
@@ -144,11 +144,11 @@ pub(super) fn transactions(subject: &Subject<'_>) -> Vec<Finding> {
         counts[Condition::Offline as usize] + counts[Condition::UnderMinIsr as usize] > 0
     });
     let next_step = if coordinators_are_blocked {
-        "Do not abort it yet: its coordinator may be waiting for a partition of \
+        "Do not abort the transaction yet: its coordinator may be waiting for a partition of \
          __transaction_state that rejects writes. Repair that topic first."
     } else {
-        "Abort it only after a principal that can describe all transactions has confirmed that it \
-         hangs: see docs/guide/power-cut.md."
+        "Abort it only after you have confirmed that it hangs, as a principal that can describe \
+         all transactions: see docs/guide/power-cut.md."
     };
 
     let mut found = of_stalls(

@@ -25,8 +25,9 @@ const CONTROLLER_FREE_MIN: i64 = 2 << 30;
 
 const CONSEQUENCE: &str = "When a disk is full, its log directory goes offline, and a broker with \
     no other one shuts down.";
-const FIND_FILES: &str = "Look for the other files, but do not delete any that Kafka has written: \
-    the broker itself removes deleted and reassigned replicas, by default after a minute.";
+const FIND_FILES: &str = "Look for the other files on the volume, but do not delete any that Kafka \
+    has written: the broker itself removes deleted and reassigned replicas, by default after a \
+    minute.";
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let level = subject.policy().disk_warn_percent();

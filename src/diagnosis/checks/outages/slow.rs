@@ -53,8 +53,8 @@ fn finding(subject: &Subject<'_>, slow: &Slowness) -> Option<Finding> {
             let (cure, action) = cure(subject, id);
             let text = format!("Broker {id} is slow, and writes with acks=all wait for it.");
             let advice = format!(
-                "{evidence} {cure} Check its disk, its CPU and its network. Do not demote it: it \
-                 would then delay more writes."
+                "{evidence} {cure} Check its disk, its CPU and its network. Do not demote it: as a \
+                 follower of more partitions, it would delay more writes."
             );
             Finding {
                 remedies: vec![action.into()],

@@ -99,14 +99,15 @@ pub(super) fn no_leader(quorum: &Quorum<'_>) -> Finding {
         "Bring the missing voters back with their original metadata directories; do not format \
          them. If the disks of a majority are lost, see `kraftd help recover`."
     } else if responding - replaced < needed {
-        "Too few voters are running with their original metadata directories. Restart them with \
-         those, or use `kraftd recover` with the directory of an intact voter."
+        "Too few voters are running with their original metadata directories. Restart the others \
+         with their original directories, or use `kraftd recover` with the directory of an intact \
+         voter."
     } else if responding - stopped < needed {
         "A voter with a conflicting metadata log does not vote. Start any missing voter, and keep \
          all logs."
     } else if responding - recovering < needed {
         "Too few voters have an intact log to elect a leader by themselves. Start any missing \
-         voter, or follow the advice in the log of a recovering voter."
+         voter, or follow the advice in the log of a voter that is recovering from a data loss."
     } else {
         "An election may be under way. If this lasts, the logs of the voters say why."
     };

@@ -241,23 +241,25 @@ fn wrong_registration(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Fi
     let (id, error) = (member.id, &answer.failure()?.error);
     let what =
         format!("Node {id} is running, but not at its advertised address {address}: {error}.");
-    let advice = "Other nodes use that address when it is the active controller. Correct its \
-                  advertised.listeners and restart it.";
+    let advice = "Other nodes use that address when this node is the active controller. Correct \
+                  its advertised.listeners and restart it.";
     Some(finding(Check::UnreachableEndpoint, what, advice))
 }
 
 fn ghost(quorum: &Quorum<'_>, id: NodeId, what: String) -> Finding {
-    let advice = "Its registration blocks upgrades to feature levels that it does not support, and \
-                  cannot be removed below metadata.version 4.4-IV2. Before an upgrade, start a \
-                  controller of the new release with this node.id once.";
+    let advice = "Its registration blocks upgrades to feature levels that this controller does not \
+                  support. The registration cannot be removed below metadata.version 4.4-IV2. \
+                  Before an upgrade, start a controller of the new release with this node.id once.";
     let mut found = finding(Check::GhostRegistration, what, advice);
     if quorum.newest().map(|it| it.level(METADATA_VERSION)) >= Some(UNREGISTER_SINCE) {
-        found.advice = "Its registration can block upgrades. If it was retired, remove it:".into();
+        found.advice =
+            "Its registration can block upgrades. If the controller was retired, unregister it:"
+                .into();
         let removal = Action::UnregisterController(tool_address(quorum), id);
         match quorum.leader() {
             Some(_) => found.remedies.push(removal.into()),
             // The voters that a follower knows can be outdated.
-            None => found.advice = "Check again once the quorum has a leader.".into(),
+            None => found.advice = "Run this command again once the quorum has a leader.".into(),
         }
     }
     if quorum.is_dynamic() != Some(true) {
@@ -498,8 +500,8 @@ fn broken_link(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
         other.key.id,
         span(silent_ms(other)?)
     );
-    let advice = "The log of the first voter has the address and the error: check host names, \
-                  firewalls, certificates and credentials.";
+    let advice = "The log of the voter that gets no response has the address and the error: check \
+                  host names, firewalls, certificates and credentials.";
     Some(Finding {
         controller: Some(suspect.0),
         ..finding(Check::BrokenLink, what, advice)
@@ -519,7 +521,7 @@ fn outdated_address(answer: &Answer) -> Finding {
     let address = &answer.address;
     let what = format!("No controller listens at {address}, and no voter has that address.");
     let advice = "If that controller was removed, take its address out of --bootstrap-controller, \
-                  or save the profile again without it.";
+                  or out of the saved connection profile.";
     finding(Check::GhostRegistration, what, advice)
 }
 

@@ -70,7 +70,10 @@ pub(super) fn start(page: &Page<'_>) -> Markup {
     let gap = match recent.start() {
         None => "Older changes may be missing",
         Some(it) if recent.after(it.offset.prev()).1 => "",
-        Some(_) => "Some partition changes were dropped, so counts may be too low",
+        Some(_) => {
+            "This node no longer keeps all partition changes, so counts here may be too \
+                    low"
+        }
     };
     html! {
         @if let Some(start) = recent.start() { (start.sentence(page.facts.seen.now)) }

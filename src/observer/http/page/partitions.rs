@@ -13,8 +13,8 @@ use super::parts::{Page, Size, Table, optional, state};
 use crate::observer::http::response::Error;
 
 const MIN_ISR: &str = "These partitions reject acks=all. kafka-topics.sh \
-                       --under-min-isr-partitions lists more: also offline partitions, and those \
-                       with fewer replicas than min.insync.replicas.";
+    --under-min-isr-partitions lists more, because it includes offline partitions and those with \
+    fewer replicas than min.insync.replicas.";
 
 fn worst(page: &Page<'_>, found: FoundPartition<'_>) -> Option<Condition> {
     let state = Some(found.state).filter(|state| !state.is_whole())?;

@@ -25,9 +25,9 @@ const VALUES_MAX: usize = 2;
 /// A topic's page shows these keys even if nothing sets them.
 const MAIN_KEYS: [&str; 4] = ["cleanup.policy", MIN_ISR, "retention.bytes", "retention.ms"];
 
-const ASSUMED: &str = "Assumed for topics without min.insync.replicas. Their actual value is in \
-                       the brokers' server.properties; set a cluster-wide default so that kraftd \
-                       knows it.";
+const ASSUMED: &str = "Assumed for topics without min.insync.replicas. kraftd cannot see the \
+    actual value, which is in the brokers' server.properties: set min.insync.replicas as a \
+    cluster-wide dynamic config.";
 
 /// The four counts, each a link to its partitions.
 pub(super) fn conditions(page: &Page<'_>) -> Markup {

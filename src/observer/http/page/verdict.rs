@@ -292,7 +292,7 @@ fn explained(page: &Page<'_>, it: &Explanation, shared: &[Shared<'_>]) -> Markup
                 @for (number, remedy) in (1..).zip(&it.remedies) {
                     p.remedy { (format!("{number}. {}", remedy.sentence())) }
                     @if shared.iter().any(|it| it.covers(remedy)) {
-                        p.dim { "See the command for several partitions below." }
+                        p.dim { "See the command below, which covers several partitions." }
                     } @else if let Some(text) = &remedy.command(Bootstrap::of(page.image)) {
                         (command(text))
                     }

@@ -262,12 +262,12 @@ fn no_entry_takes_a_value_on_the_way() {
     let [note, command] = &undone(1..=9, &batches)[..] else {
         panic!("not one command");
     };
-    assert!(note.ends_with("--topic to get the command."), "{note}");
+    assert!(note.ends_with("the command that recreates it."), "{note}");
     assert!(command.ends_with("a --add-config retention.ms=604800000"));
     let [note, command] = &undone(2..=2, &batches[..6])[..] else {
         panic!("not one command with a note");
     };
-    assert!(note.starts_with("That can delete messages. To accept"));
+    assert!(note.starts_with("Undoing this change can delete messages. To accept"));
     assert!(command.starts_with("# kafka-configs ") && command.ends_with("retention.ms=1000"));
 }
 

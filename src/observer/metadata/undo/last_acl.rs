@@ -36,8 +36,8 @@ pub(super) fn mark(now: &Acls, steps: &mut [Step<'_>]) {
         if let Some(harm) = harm {
             step.needs_consent = true;
             step.notes.push(format!(
-                "If a node has allow.everyone.if.no.acl.found=true, {harm}. To accept that, remove \
-                 the # below."
+                "If a node has allow.everyone.if.no.acl.found=true, {harm}. To accept that, \
+                 uncomment the command below."
             ));
         }
     }

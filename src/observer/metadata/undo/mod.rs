@@ -67,7 +67,7 @@ pub fn steps<'e>(
         let (mut remedies, mut notes) = (Vec::new(), Vec::new());
         if passing.has(&event.change) {
             let note = "Not undone: the topic was also created within the listed changes; use \
-                        --topic to get the command.";
+                --topic to get the command that recreates it.";
             notes.push(note.to_owned());
             return Step {
                 event,
@@ -252,8 +252,8 @@ impl<'e> State<'_, 'e> {
     fn why_not_assigned(&self, definition: &Definition) -> Option<&'static str> {
         let Some(assignment) = &definition.assignment else {
             return Some(
-                "it is too long for a command, or the partitions have different replication \
-                 factors",
+                "the list of replicas is too long for a command, or the partitions have different \
+                 replication factors",
             );
         };
         let broker = |id: &str| self.now.broker(NodeId(id.parse().ok()?));

@@ -37,9 +37,10 @@ pub(super) enum NotUndone {
     #[error("{CHANGED}; it is now {}", now.as_deref().map_or_else(|| "not set".to_owned(), quote))]
     ValueChanged { now: Option<String> },
     #[error(
-        "that would clear the ELR of partitions. Repair the partitions first; see `kraftd status`"
+        "undoing this change would clear the ELR of partitions. Repair the partitions first; see \
+         `kraftd status`"
     )]
     WouldClearElr,
-    #[error("that would delete the topic and its messages")]
+    #[error("undoing this change would delete the topic and its messages")]
     WouldDeleteTopic,
 }

@@ -21,7 +21,8 @@ pub(super) fn mark(now: &Image, step: &mut Step<'_>) {
         && let Some(effect) = lost_protection(key, value)
     {
         remedy.may_lose = MayLose::Messages;
-        let note = format!("That {effect}. To accept that, remove the # below.");
+        let note =
+            format!("Undoing this change {effect}. To accept that, uncomment the command below.");
         step.notes.push(note);
     }
     if let Action::SetConfig(target, ..) | Action::DeleteConfigs(target, _) = &remedy.action
@@ -58,7 +59,7 @@ pub(super) fn mark(now: &Image, step: &mut Step<'_>) {
         remedy.may_lose = MayLose::Messages;
         let unless = old.map_or(", depending on the brokers' default", |_| "");
         (step.notes).push(format!(
-            "That can {risk}{unless}. To accept that, remove the # below."
+            "Undoing this change can {risk}{unless}. To accept that, uncomment the command below."
         ));
     }
 }

@@ -19,7 +19,7 @@ pub enum GssapiError {
     ServerRequiresLayer,
     #[error("the client requires a security layer")]
     ClientRequiresLayer,
-    #[error("the choice of a security layer is too short")]
+    #[error("the GSSAPI message that negotiates the security layer is too short")]
     LayerChoiceTooShort,
     #[error("expected an empty token")]
     ExpectedEmptyToken,

@@ -59,7 +59,7 @@ enum RuleProblem {
     UnsupportedRegex,
     #[error("it has a number that is too large")]
     NumberTooLarge,
-    #[error("it has a '$' without the number of a part")]
+    #[error("it has a '$' without the number of a principal component")]
     InvalidReference,
 }
 

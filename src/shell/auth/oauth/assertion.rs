@@ -101,8 +101,14 @@ impl Assertion {
         }
         let Some(key) = path(report, "private.key.file", jvm) else {
             let key = format!("{PREFIX}private.key.file");
-            let fix = format!("set it, or {PREFIX}file");
-            report.add_shown(Severity::Error, &key, "is required for an assertion", &fix);
+            let fix = format!("set either this config or {PREFIX}file");
+            report.add_shown(
+                Severity::Error,
+                &key,
+                "is required to sign the assertion (JWT) for \
+                the identity provider",
+                &fix,
+            );
             return None;
         };
         let claim = |name: &str| Some((name.into(), text(scope, &format!("claim.{name}"))?.into()));

@@ -205,7 +205,7 @@ fn read_own(report: &mut Report<'_>, options: &BTreeMap<String, String>) -> Opti
         Err(error) => {
             let peers = report.scope.peers();
             let rule = format!("yields no token for authenticating to {peers}: {error}");
-            let fix = format!("correct the options, or set {HANDLER} to {HANDLER_ENDPOINT}");
+            let fix = format!("correct the JAAS options, or set {HANDLER} to {HANDLER_ENDPOINT}");
             report.add_hidden(Severity::Unsupported, JAAS, &rule, &fix);
             None
         }

@@ -105,8 +105,8 @@ impl Endpoint {
             return Some(endpoint);
         };
         if !url.is_tls && !url.is_loopback() {
-            let rule = "is not encrypted, so others on the network can read and change what it \
-                        sends";
+            let rule = "is not encrypted, so others on the network can read and change its \
+                responses";
             report.add_hidden(Severity::Warning, key, rule, "use https");
         }
         if let Err(error) = Proxies::new(jvm).select(url.is_tls, &url.host) {

@@ -140,7 +140,7 @@ pub enum TokenResponseError {
 pub(super) enum JaasOptionError {
     #[error("its option {} is not a number", quote(.option))]
     NotNumber { option: String },
-    #[error("its option {} is not allowed, kraftd sets this claim", quote(.option))]
+    #[error("its option {} is not allowed, because kraftd sets this claim", quote(.option))]
     ReservedClaim { option: String },
     #[error("it has no option unsecuredLoginStringClaim_{} with a name", quote(.claim))]
     NoPrincipal { claim: String },

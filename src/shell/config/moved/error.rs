@@ -12,13 +12,13 @@ use super::names::{ADVERTISED, CONTROLLER_NAMES, HTTP, LISTENERS, ROLES};
 pub enum MoveError {
     #[error(
         "{} has no literal node.id and {ROLES}: pass a node's server.properties, and write both \
-         values into it if they come from elsewhere",
+         values into that file if they are set elsewhere",
         path.display()
     )]
     UnknownNode { path: PathBuf },
     #[error(
         "{} does not define its listeners: write {CONTROLLER_NAMES}, {LISTENERS} and {ADVERTISED} \
-         into it as the node uses them, with each entry as NAME://host:port",
+         into that file, with the values that the node uses and each entry as NAME://host:port",
         path.display()
     )]
     UnknownListeners { path: PathBuf },
@@ -37,7 +37,7 @@ pub enum MoveError {
     #[error("node {id} needs an absolute path in --override log.dirs=PATH")]
     RelativeDirectory { id: NodeId },
     #[error(
-        "{} and {} differ, but a combined node has one value for both roles. Choose it with \
+        "{} and {} differ, but a combined node has one value for both roles. Choose the value with \
          --override KEY=VALUE, or with --unset KEY:{}",
         broker.display(),
         voter.display(),
@@ -89,7 +89,7 @@ impl fmt::Display for RoleConflict {
             self.of_broker, self.of_controller
         )?;
         if self.affects_retention {
-            f.write_str("; any value other than the broker's can delete its messages")?;
+            f.write_str("; any value other than the broker's can delete messages on that broker")?;
         }
         Ok(())
     }

@@ -182,7 +182,7 @@ fn default_log_directory_is_said_to_have_the_metadata_only_if_it_has() {
         texts(&case.load(&cases().0, Purpose::Start).unwrap().warnings)
     };
     assert!(warning(&[]).contains("the metadata log is in"));
-    assert!(warning(&["metadata.log.dir=/m"]).contains("a start also needs"));
+    assert!(warning(&["metadata.log.dir=/m"]).contains("is formatted too"));
 }
 
 #[test]
@@ -284,7 +284,7 @@ fn voters_that_cannot_form_a_quorum_are_reported() {
         (
             "2@b:1",
             false,
-            "2 voters tolerate 0 failures, the same as 1",
+            "2 voters tolerate 0 failures, the same as 1 would",
         ),
     ] {
         let line = format!("controller.quorum.voters=1@127.0.0.1:0,{others}");
@@ -407,7 +407,7 @@ fn only_keys_without_effect_are_called_so() {
 #[test]
 fn own_voter_port_without_listener_is_warned_of() {
     let voters = "controller.quorum.voters=1@localhost:9999";
-    let words = "has port 9999 for this node, but its listener CONTROLLER has port 9093";
+    let words = "has port 9999 for this node, but the node's listener CONTROLLER has port 9093";
     assert!(warnings(&[voters]).contains(words));
     let forwarded = "advertised.listeners=CONTROLLER://localhost:9999";
     assert!(!warnings(&[voters, forwarded]).contains(words));

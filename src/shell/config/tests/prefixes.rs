@@ -112,7 +112,7 @@ fn key_without_effect_is_reported_with_the_right_name() {
         ),
         (
             "listener.name.controller.sasl.mechanism.controller.protocol=PLAIN",
-            "set sasl.mechanism.controller.protocol, or remove it",
+            "set sasl.mechanism.controller.protocol instead, or remove this config",
         ),
         (
             "ssl.provider=BC",

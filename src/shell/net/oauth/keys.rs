@@ -152,7 +152,7 @@ fn accept(source: &KeySource, keys: anyhow::Result<KeySet>, failures: &mut Failu
             }
 
             let consequence = if source.keys.load().is_empty() {
-                "no client can authenticate with OAUTHBEARER until this works"
+                "no client can authenticate with OAUTHBEARER until the keys are loaded"
             } else {
                 "the old keys stay in use"
             };

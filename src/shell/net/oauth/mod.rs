@@ -27,8 +27,8 @@ fn check_trust(scope: &Scope, url: &HttpUrl, trust: &Trust) -> Vec<Finding> {
         key: quote(&scope.name_of(JAAS)),
         value: Some("[hidden]".to_owned()),
         rule: format!("has invalid options for TLS: {reason}"),
-        fix: "correct its options that start with 'ssl.', or -Djavax.net.ssl.trustStore, which \
-              applies if they set no truststore"
+        fix: "correct the JAAS options that start with 'ssl.'; if they set no truststore, correct \
+            -Djavax.net.ssl.trustStore"
             .to_owned(),
     });
     Vec::from_iter(refusal)

@@ -28,14 +28,14 @@ pub(super) fn check(scope: &Scope, old: &Loaded, new: &Loaded) -> Result<(), Pro
     let allows_names = scope.boolean("ssl.allow.san.changes");
     if before.len() != after.len() && !(allows_subjects && allows_names) {
         let rule = format!("has {} entries instead of {}", after.len(), before.len());
-        let fix = "keep the entries, or restart kraftd";
+        let fix = "keep the same number of keystore entries, or restart kraftd";
         return Err(Problem::error(STORE, rule, fix));
     }
     for (before, after) in before.iter().zip(after) {
         if !allows_subjects && fold(&before.subject) != fold(&after.subject) {
             let (before, after) = (quote(&before.subject), quote(&after.subject));
             let rule = format!("has a certificate of \"{after}\" instead of \"{before}\"");
-            let fix = "keep the name, set ssl.allow.dn.changes=true, or restart kraftd";
+            let fix = "keep the certificate's DN, set ssl.allow.dn.changes=true, or restart kraftd";
             return Err(Problem::error(STORE, rule, fix));
         }
         let mut names = before.alternative.iter();
@@ -43,7 +43,8 @@ pub(super) fn check(scope: &Scope, old: &Loaded, new: &Loaded) -> Result<(), Pro
         if let (false, Some(missing)) = (allows_names, missing) {
             let (subject, missing) = (quote(&after.subject), quote(missing));
             let rule = format!("has a certificate of \"{subject}\" without the name {missing}");
-            let fix = "keep the name, set ssl.allow.san.changes=true, or restart kraftd";
+            let fix = "keep that name in subjectAltName, set ssl.allow.san.changes=true, or \
+                restart kraftd";
             return Err(Problem::error(STORE, rule, fix));
         }
     }

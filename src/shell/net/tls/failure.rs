@@ -22,15 +22,22 @@ impl TlsFailure {
     #[must_use]
     pub const fn fix_at_server(self) -> Option<&'static str> {
         match self {
-            Self::ServerCertificateExpired => Some("renew it in the server's keystore"),
+            Self::ServerCertificateExpired => Some(
+                "renew the certificate in the server's \
+                keystore",
+            ),
             Self::ServerCertificateNotYetValid => Some(
-                "replace it in the server's keystore, unless the clock of this machine is behind",
+                "replace the certificate in the server's keystore, unless the clock of this \
+                 machine is behind",
             ),
             Self::ServerCertificateForOtherHost => Some(
                 "give the server a certificate for that host, or connect to a name in its \
                  certificate",
             ),
-            Self::ServerCertificateInvalid => Some("replace it in the server's keystore"),
+            Self::ServerCertificateInvalid => Some(
+                "replace the certificate in the server's \
+                keystore",
+            ),
             Self::ServerNotTrusted | Self::ClientCertificateRejected | Self::Protocol => None,
         }
     }

@@ -72,7 +72,7 @@ fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {
         Problem::dead(
             "ssl.enabled.protocols",
             rule,
-            "remove it and ssl.cipher.suites",
+            "remove both this config and ssl.cipher.suites",
         )
     };
     let server = ServerConfig::builder_with_provider(Arc::clone(&settings.provider));
@@ -321,7 +321,8 @@ fn warn_of_keys(report: &mut Report<'_>, at: &'static str, trusted: &[Certificat
              depend on it (such certificates: {})",
             unusable.count() + 1
         );
-        let fix = "give these peers certificates of another CA, and remove this one";
+        let fix = "give these peers certificates from another CA, and remove this certificate from \
+            the truststore";
         report.add(Problem::warning(at, rule, fix));
     }
 }

@@ -181,7 +181,7 @@ impl ResolvesClientCert for Offer {
         {
             let trusted: Vec<_> = authorities.iter().map(Name::to_string).collect();
             let _ = self.withheld.set(format!(
-                "TLS handshake failed: the server requires a certificate of a CA that it trusts \
+                "TLS handshake failed: the server requires a certificate from a CA that it trusts \
                  ({}), but the issuer of this node's certificate ({}) is {}",
                 quote(&trusted.join("; ")),
                 quote(&key.subject),

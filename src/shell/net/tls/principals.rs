@@ -9,7 +9,7 @@ use super::settings::NAMING;
 use crate::pki::{Certificate, Name, Naming};
 
 pub(super) const CHECK_ACLS: &str =
-    "check that ACLs, super.users and mapping rules use the first form";
+    "check that ACLs, super.users and mapping rules use the subject as kraftd writes it";
 
 pub(super) struct Principals {
     rules: Rules,

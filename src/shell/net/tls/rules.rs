@@ -78,7 +78,7 @@ impl Rule {
             Problem::dead(
                 KEY,
                 rule,
-                format!("write \"{}\" without it", quote(pattern)),
+                format!("rewrite \"{}\" without that construct", quote(pattern)),
             )
         })?;
         let replacement =

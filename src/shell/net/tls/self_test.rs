@@ -73,8 +73,8 @@ impl SelfTest {
 
 fn problem(loaded: &Loaded, key: &OwnKey, role: Role, why: &str, fix: &str) -> Problem {
     let rule = format!(
-        "has the certificate of \"{}\", which {why}, so controllers with these configs reject this \
-         node as a {}",
+        "has the certificate of \"{}\", which {why}, so controllers with the same TLS configs \
+         reject this node as a {}",
         quote(&key.subject),
         words::peer(role)
     );

@@ -152,7 +152,11 @@ fn key_source(report: &Report<'_>, usage: Usage) -> Result<Option<Source>, Probl
         }
         (_, Some(_), None) => {
             let rule = "needs ssl.keystore.certificate.chain too";
-            Err(Problem::error(KEY, rule, "set it to the certificates"))
+            Err(Problem::error(
+                KEY,
+                rule,
+                "set ssl.keystore.certificate.chain to the certificates",
+            ))
         }
         (Some(_), Some(_), _) => {
             let rule = "must not be set together with ssl.keystore.key";
@@ -164,7 +168,11 @@ fn key_source(report: &Report<'_>, usage: Usage) -> Result<Option<Source>, Probl
         })),
         (_, None, Some(_)) => {
             let rule = "needs ssl.keystore.key too";
-            Err(Problem::error(CHAIN, rule, "set it to the private key"))
+            Err(Problem::error(
+                CHAIN,
+                rule,
+                "set ssl.keystore.key to the private key",
+            ))
         }
         (Some(path), None, None) if is_pem => Ok(Some(Source::PemFile(path.into()))),
         (Some(path), None, None) => match password {

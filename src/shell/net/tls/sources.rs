@@ -263,7 +263,7 @@ const fn pem_fix(error: &PemError) -> &'static str {
         }
         PemError::NoCertificate => "add the certificate in PEM form",
         PemError::NoKey => "add the private key in PKCS#8 PEM form",
-        PemError::SeveralKeys => "keep one of them",
+        PemError::SeveralKeys => "keep only one private key",
         PemError::NeedlessPassword => "remove ssl.key.password, or encrypt the key",
         PemError::MissingPassword => "set ssl.key.password",
         PemError::NotPkcs8 { .. } => {

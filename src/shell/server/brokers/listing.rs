@@ -89,7 +89,12 @@ impl Connection {
         let next = response.next_cursor;
         let next = next.map(|it| (it.topic_name.to_string(), it.partition_index));
         if next.is_some() && next <= from {
-            return Err(Garbage("the list of partitions does not advance".to_owned()).into());
+            return Err(Garbage(
+                "the cursor in its DescribeTopicPartitions responses does not \
+                advance"
+                    .to_owned(),
+            )
+            .into());
         }
         let partitions = response.topics.iter().flat_map(|topic| {
             let all = topic.partitions.iter();

@@ -112,8 +112,8 @@ impl Queries {
         let mut all = [Plaintext, Ssl, SaslPlaintext, SaslSsl].into_iter();
         let theirs = all.find(|it| it.id() == id);
         Err(QueryFailure::Rejected(format!(
-            "the listener uses {}, not {}: set security.protocol in the client config that is set \
-             in {BROKER_CLIENT_CONFIG}",
+            "the listener uses {}, not {}: set security.protocol in the client config named by \
+             {BROKER_CLIENT_CONFIG}",
             theirs.map_or("an unknown protocol", |it| it.name()),
             own.name()
         )))

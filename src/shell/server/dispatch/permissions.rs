@@ -65,8 +65,8 @@ fn is_allowed_in_quorum(
         LOGGED.call_once(|| {
             tracing::warn!(
                 "{} of {} is rejected until this node has the quorum's committed metadata: neither \
-                 super.users nor the ACLs in the local log allow it; if no leader is elected, add \
-                 the controllers' principal to super.users",
+                 super.users nor the ACLs in the local log allow the request. If no leader is \
+                 elected, add the controllers' principal to super.users",
                 requester.request,
                 requester.principal
             );

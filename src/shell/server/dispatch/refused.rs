@@ -241,7 +241,7 @@ impl Sender {
             }
             ErrorCode::StaleBrokerEpoch => (
                 restart,
-                "its registration was removed or replaced, so it needs a restart",
+                "its registration was removed or replaced, so the broker needs a restart",
             ),
             ErrorCode::InconsistentClusterId
             | ErrorCode::InvalidRegistration

@@ -110,7 +110,8 @@ fn warnings(image: &Image, settings: &Settings, values: &Values) -> BTreeSet<Str
     let unusable = unusable(image, settings).map(|it| {
         let used = it.counts.map(|used| format!("; {} is used", quote(&used)));
         format!(
-            "{}={} of {} has no effect: {}{}; set another value, or delete it with kafka-configs",
+            "{}={} of {} has no effect: {}{}; set another value, or delete this dynamic config \
+             with kafka-configs",
             quote(&it.key),
             quote(&it.value),
             scope(it.of_all),
@@ -128,8 +129,9 @@ fn warnings(image: &Image, settings: &Settings, values: &Values) -> BTreeSet<Str
     });
     let blocked = values.blocks_all.then(|| {
         format!(
-            "{PER_IP} and {OVERRIDES} have no effect: their combination {BLOCKS_ALL}; the limits \
-             in server.properties are used; change them with kafka-configs"
+            "{PER_IP} and {OVERRIDES} have no effect: their combination {BLOCKS_ALL}. The limits \
+             in server.properties are used instead. Change the two dynamic configs with \
+             kafka-configs"
         )
     });
     let invalid = dynamic(image, settings.node_id, OVERRIDES).filter_map(|text| {

@@ -108,7 +108,10 @@ impl Slots {
     /// Why no slot is free, and what to do; `key` sets the limit.
     pub(crate) fn describe_full(&self, key: &str) -> String {
         let SlotState { taken, max } = *lock(&self.state);
-        format!("{taken} connections are open, and {key}={max}: raise it, or close some")
+        format!(
+            "{taken} connections are open, and {key}={max}: raise that limit, or close some \
+            connections"
+        )
     }
 }
 

@@ -10,7 +10,7 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 const RESERVED: u64 = 512;
 /// The most connections of HTTP, and the most to other controllers.
 const SMALL_SHARE_MAX: u32 = 128;
-const RAISE: &str = "raise that limit (ulimit -n, or LimitNOFILE= of the service)";
+const RAISE: &str = "raise that limit (ulimit -n, or LimitNOFILE= in the systemd unit)";
 
 /// How many files the process may open (`RLIMIT_NOFILE`); `None` for no limit.
 #[derive(Clone, Copy, Debug)]

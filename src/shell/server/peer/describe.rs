@@ -81,7 +81,7 @@ impl Connection {
     pub async fn describe_quorum(&mut self) -> Result<DescribeQuorumResponse, PeerError> {
         match self.request(Request::DescribeLocalStatus).await? {
             PeerAnswer::Raft(Response::DescribeQuorum(response)) => Ok(response),
-            _ => Err(Garbage("response of another API".to_owned()).into()),
+            _ => Err(Garbage("the response belongs to another API".to_owned()).into()),
         }
     }
 
@@ -104,7 +104,7 @@ impl Connection {
         });
         match self.request(fetch).await? {
             PeerAnswer::Raft(Response::Fetch(response)) => Ok(response),
-            _ => Err(Garbage("response of another API".to_owned()).into()),
+            _ => Err(Garbage("the response belongs to another API".to_owned()).into()),
         }
     }
 

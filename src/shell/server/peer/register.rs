@@ -37,7 +37,7 @@ pub(super) async fn register(
     };
     let (version, body) = in_time(Instant::now() + TIME_MAX, registered).await?;
     let PeerAnswer::Registered(code, text) = decode(REGISTER_CONTROLLER, version, body)? else {
-        return Err(Garbage("response of another API".to_owned()).into());
+        return Err(Garbage("the response belongs to another API".to_owned()).into());
     };
     tracing::debug!(%code, text, "Received the response to the registration");
     Ok(code)

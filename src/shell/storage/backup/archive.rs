@@ -126,7 +126,10 @@ fn unpack(path: &Path, dir: &Path) -> io::Result<()> {
         let is_valid =
             index < ENTRIES_MAX && (kind.is_dir() || (kind.is_file() && entry.unpack_in(dir)?));
         if !is_valid {
-            return Err(io::Error::other("`kraftd backup` writes no such entries"));
+            return Err(io::Error::other(
+                "the archive has entries that `kraftd backup` never \
+                writes",
+            ));
         }
     }
     // The checksum follows the end of the archive.

@@ -26,8 +26,8 @@ pub(super) fn check_replaceable(path: &Path) -> Result<()> {
         "{} is a mount point, and cannot be replaced",
         path.display()
     );
-    let help = "mount the directory above it instead, or run this command where it is not mounted. \
-                Nothing was changed.";
+    let help = "mount its parent directory instead, or run this command where the path is not a \
+        mount point. Nothing was changed.";
     Err(StorageFault::new(FaultKind::Io, path, sentence).with_help(help))
 }
 

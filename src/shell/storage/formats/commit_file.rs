@@ -39,8 +39,8 @@ pub fn read(path: &Path) -> Result<Option<CommitMark>> {
     let newest = slots.into_iter().max_by_key(|mark| mark.sequence);
     newest.map(Some).ok_or_else(|| {
         let sentence = format!(
-            "{} is damaged: neither of its two slots has a valid checksum, so it is unknown what \
-             was committed, and lost records would go unnoticed",
+            "{} is damaged: neither of its two slots has a valid checksum. The committed offset is \
+             therefore unknown, and lost records would go unnoticed",
             path.display()
         );
         StorageFault::new(FaultKind::Damaged, path, sentence).with_help(

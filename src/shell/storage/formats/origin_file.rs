@@ -41,8 +41,8 @@ impl Run {
         run.map(Some).ok_or_else(|| {
             let sentence = format!("{} is damaged", path.display());
             StorageFault::new(FaultKind::Damaged, &path, sentence).with_help(
-                "copy the output directory from `kraftd move` or `kraftd recover` again. If this \
-                 node has run on it already, delete the file.",
+                "copy this node's output folder of `kraftd move` or `kraftd recover` again. If \
+                 this node has already run on that data, delete the damaged file instead.",
             )
         })
     }

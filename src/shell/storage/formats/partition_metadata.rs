@@ -46,8 +46,8 @@ pub(crate) fn check(path: &Path) -> Result<bool> {
         );
         let fault = StorageFault::new(FaultKind::Unsupported, path, sentence);
         return Err(fault.with_help(
-            "start the release that wrote it, or, if the file is damaged, delete it: the next \
-             start writes it.",
+            "start the release that wrote it. If the file is damaged, delete it: the next start \
+             writes a new one.",
         ));
     }
     if parse_base64url(topic) != Some(METADATA_TOPIC_ID) {
@@ -59,8 +59,8 @@ pub(crate) fn check(path: &Path) -> Result<bool> {
         );
         let fault = StorageFault::new(FaultKind::Identity, path, sentence);
         return Err(fault.with_help(
-            "if the directory is another topic's, correct metadata.log.dir; if the file is \
-             damaged, delete it: the next start writes it.",
+            "if the directory is another topic's, correct metadata.log.dir. If the file is \
+             damaged, delete it: the next start writes a new one.",
         ));
     }
     Ok(true)

@@ -18,7 +18,7 @@ pub const QUORUM_STATE_FILE: &str = "quorum-state";
 
 /// The advice in findings about a lost vote.
 pub(in crate::storage) const LOST_VOTE: &str =
-    "kraftd starts, and votes again as soon as that is safe.";
+    "kraftd can still start, and votes again as soon as that is safe.";
 
 /// The highest known `data_version`.
 const VERSION_MAX: i64 = 1;

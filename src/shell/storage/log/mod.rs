@@ -353,8 +353,8 @@ fn check_still_ours(segment: &Segment, end: u64) -> Result<()> {
     let refuse = |what: &str| {
         let sentence = format!(
             "{} {what} while it was in use; nothing more is written to the directory. If files \
-             were restored, start once with --restored, or with the current time in the \
-             environment variable KRAFTD_RESTORED.",
+             were restored, start once with --restored, or set the environment variable \
+             KRAFTD_RESTORED to the current time.",
             path.display()
         );
         Err(StorageFault::new(FaultKind::Identity, path, sentence))

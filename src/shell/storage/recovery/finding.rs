@@ -8,18 +8,19 @@ use kraftd_core::types::Offset;
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 
 /// What to do about damage that a start must not repair.
-pub const RESTORE: &str = "Restore the directory from a valid copy, or, if the other voters \
-     are a majority without this node, move it away and let this node fetch everything from them.";
+pub const RESTORE: &str = "Restore the directory from a valid copy. Or, if the other voters are a \
+    majority without this node, move the directory away and let this node fetch everything from \
+    them.";
 
 /// What to do about damage that other voters can repair.
-const FETCH_AGAIN: &str = "If there are other voters, a start fetches the records from them. \
-     Otherwise restore the directory from a valid copy, or start with --accept-lost-log to \
-     continue with the metadata before the damage.";
+const FETCH_AGAIN: &str = "If there are other voters, kraftd fetches the records from them at the \
+    next start. Otherwise restore the directory from a valid copy, or start with --accept-lost-log \
+    to continue with the metadata before the damage.";
 
 /// What to do about content with a valid checksum.
-pub(crate) const AS_WRITTEN: &str = "The checksum is valid, so the process that wrote the data \
-     has a bug: keep a copy of the directory, and restore it or let the node fetch everything from \
-     the other voters.";
+pub(crate) const AS_WRITTEN: &str = "The checksum is valid, so the process that wrote the data has \
+    a bug: keep a copy of the directory. Then restore the directory from a backup, or let the node \
+    fetch everything from the other voters.";
 
 /// The severity of a finding. Ordered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

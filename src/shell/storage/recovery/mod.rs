@@ -349,8 +349,8 @@ impl Plan {
                 path.display(),
                 mark.cluster_id
             );
-            let advice = "If this is a mistake, restore the cluster.id: a start assigns the \
-                          metadata to the new one.";
+            let advice = "If this is a mistake, restore the cluster.id: otherwise the next start \
+                assigns the metadata to the new cluster.id.";
             let finding = Finding::new(Severity::Wrong, "meta-properties", &path, what);
             self.findings.push(finding.advise(advice));
         }
@@ -421,7 +421,8 @@ impl Plan {
         if let Some(id) = self.restart_at.filter(|_| !is_refused) {
             let path = self.path(&checkpoint_name(id));
             let what = format!(
-                "{} is ahead of the log, which ends at offset {}: a start restarts the log there.",
+                "{} is ahead of the log, which ends at offset {}: at the next start, the log \
+                 continues from this snapshot.",
                 path.display(),
                 self.log.end
             );
@@ -461,7 +462,8 @@ impl Plan {
             && epoch != mark.commit.epoch
         {
             let what = format!(
-                "{}: the record at offset {} has epoch {epoch}, but the committed one had {}.",
+                "{}: the record at offset {} has epoch {epoch}, but the committed one had epoch \
+                 {}.",
                 path.display(),
                 mark.commit.offset.prev(),
                 mark.commit.epoch
@@ -488,7 +490,7 @@ impl Plan {
         // A log that a snapshot replaces can be longer than the snapshot.
         if let Some(closed) = closed.filter(|closed| **closed > end.max(log.end)) {
             return Some(format!(
-                "it was closed cleanly at offset {closed}, or had reached that offset at an \
+                "the log was closed cleanly at offset {closed}, or had reached that offset at an \
                  earlier start"
             ));
         }

@@ -42,8 +42,8 @@ pub fn check_unformatted(root: &Path, wanted: Option<&str>) -> Result<()> {
     let partition = partition.display();
     let sentence = format!(
         "{} is missing, but {partition} contains metadata of {owner}{other}: put the file back \
-         from a backup, or run `kraftd format -g` with the id of that cluster; to start \
-         with an empty directory, move {partition} away first.",
+         from a backup, or run `kraftd format -g` with the id of that cluster. To start with an \
+         empty directory, move {partition} away first.",
         path.display()
     );
     Err(StorageFault::new(FaultKind::Identity, &path, sentence))
@@ -100,8 +100,8 @@ pub(crate) fn check_metadata(root: &Path) -> Result<()> {
         true => "has no log segment (*.log) and no checkpoint (*.checkpoint)",
         false => "is missing",
     };
-    let help = "Mount it, or restore it from a backup. If the config lists other controllers, a \
-                start fetches the metadata from them.";
+    let help = "Mount it, or restore it from a backup. If the config lists other controllers, the \
+        next start fetches the metadata from them.";
     let what = format!(
         "{} {what}, although {} shows that this node was formatted: the metadata and this \
          node's vote are lost",

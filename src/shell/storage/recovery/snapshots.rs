@@ -11,8 +11,8 @@ use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 use crate::storage::snapshot::{self, Summary};
 
 /// The advice for a first snapshot that cannot be used.
-const NOT_IN_LOG: &str = "The log does not have its records: restore the file from a copy. If this \
-    node has never run, move its directory away, and format it again.";
+const NOT_IN_LOG: &str = "The log does not have this file's records: restore the file from a copy. \
+    If this node has never run, move its log directory away, and run `kraftd format` again.";
 
 const CONTRADICTION: &str = "checkpoint-and-log";
 
@@ -73,8 +73,8 @@ impl Snapshots {
         let is_covered = |id: OffsetAndEpoch| {
             has_base && !log.is_damaged && !log.epochs.is_empty() && id.offset <= log.end
         };
-        let ignored = "A start ignores it, because the log covers it: check the disk, then delete \
-                       the file.";
+        let ignored = "kraftd ignores this snapshot, because the log has the same records: check \
+            the disk, then delete the file.";
         for (id, finding) in rejected {
             found.findings.push(match is_covered(id) {
                 true => finding.advise(ignored),
@@ -156,7 +156,7 @@ pub(super) fn check_name(
     }
     let what = format!(
         "{} is not the snapshot of offset {}: its newest record has the timestamp {} ms, but the \
-         record before that offset has {} ms in the log. It was renamed or copied.",
+         record before that offset has {} ms in the log. The file was renamed or copied.",
         file.path.display(),
         id.offset,
         covers.0,
@@ -186,11 +186,11 @@ pub(crate) fn check_bootstrap(
         let (severity, advice) = match (in_log, path.ends_with(BOOTSTRAP_FILE)) {
             (true, true) => (
                 Severity::Note,
-                "The log has its records, and a start ignores it.",
+                "The log has this file's records, and kraftd ignores the file.",
             ),
             (true, false) => (
                 Severity::Torn,
-                "The log has its records, and the next start deletes the file.",
+                "The log has this file's records, and the next start deletes the file.",
             ),
             (false, _) => (Severity::Wrong, NOT_IN_LOG),
         };
@@ -199,7 +199,7 @@ pub(crate) fn check_bootstrap(
         ));
     }
     let advice = match in_log {
-        true => "The log has its records: move the file away.",
+        true => "The log has this file's records: move the file away.",
         false => NOT_IN_LOG,
     };
     let read = summarize(file)?;

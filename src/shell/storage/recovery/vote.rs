@@ -101,7 +101,8 @@ fn describe_copy(path: &Path, copy: &VoteCopy) -> Option<Finding> {
     let loss = copy.state.loss;
     let loss = loss.filter(|loss| !matches!(loss, Loss::Empty | Loss::Copied))?;
     let what = format!("{shown} says that this node has not finished its recovery: {loss}.");
-    let advice = "Do not start the Java controller on the directory before kraftd has finished.";
+    let advice = "Do not start the Java controller on the directory before kraftd has finished the \
+        recovery.";
     Some(Finding::note("vote-copy", path, what).advise(advice))
 }
 

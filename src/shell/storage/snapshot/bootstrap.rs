@@ -79,9 +79,9 @@ pub fn load(metadata_log_dir: &Path) -> Result<Bootstrap> {
 fn with_help(fault: StorageFault) -> StorageFault {
     let help = match fault.kind {
         FaultKind::Damaged => {
-            "`kraftd format` created it for the first start. If this node was never started, move \
-             its log directories away and format it again; otherwise restore the file from a \
-             backup."
+            "`kraftd format` created this file for the first start. If this node was never \
+             started, move its log directories away and format it again; otherwise restore the \
+             file from a backup."
         }
         FaultKind::Unsupported => "Start the release that wrote it.",
         _ => return fault,

@@ -391,8 +391,8 @@ impl Store {
         }
         let sentence = format!(
             "Refusing to truncate the log in {} to offset {end}: everything below offset {commit} \
-             is known to be committed, so the leader that requested this lost committed metadata; \
-             restore that leader's directory or elect this node.",
+             is known to be committed. The leader that requested the truncation has lost committed \
+             metadata; restore that leader's directory or elect this node.",
             self.dir.display()
         );
         Err(StorageFault::new(FaultKind::Damaged, &self.dir, sentence))

@@ -127,8 +127,8 @@ impl Files<'_> {
         location: &Location,
         meta: Option<Option<MetaProperties>>,
     ) -> Option<MetaProperties> {
-        const RESTORE: &str = "Restore the file as `format` wrote it: it has the ids of the \
-             cluster, the node and the directory.";
+        const RESTORE: &str = "Restore the file as `kraftd format` wrote it, with the ids of the \
+            cluster, the node and the directory.";
         let Some(root) = &location.root else {
             let path = self.report.path.clone();
             let what = format!(
@@ -156,7 +156,7 @@ impl Files<'_> {
             meta.as_ref()?;
         }
         let Some(meta) = meta else {
-            let what = format!("{shown} is missing: no process starts with the directory.");
+            let what = format!("{shown} is missing: no controller can start with this directory.");
             let advice = "Restore the file from a backup, or run `kraftd format -g` with the id of \
                           the cluster; in a dynamic quorum add `--no-initial-controllers`.";
             self.wrong("meta-properties", &path, what, advice);
@@ -201,7 +201,7 @@ impl Files<'_> {
             );
             format!(
                 "{shown} has {own}, but node {} is a voter with directory {expected}: with another \
-                 directory it cannot vote or lead.",
+                 directory.id the node cannot vote or lead.",
                 voter.key.id
             )
         } else if let (Some(voter), Some(node), Some(own)) = (by_directory, meta.node_id, &own) {
@@ -216,8 +216,9 @@ impl Files<'_> {
             }
             return;
         };
-        let advice = "If this is the directory of the voter, restore its ids in the file; if it is \
-                      a new one, remove the old voter and add this one.";
+        let advice = "If this is the voter's original directory, restore node.id and directory.id \
+            in the file. If the directory is new, remove the old voter from the quorum and add \
+            this node again.";
         self.wrong("voter-directory", &path, what, advice);
     }
 

@@ -21,8 +21,8 @@ use crate::storage::recovery::finding::{AS_WRITTEN, Finding, FindingKind, Severi
 use crate::storage::recovery::log::misplaced;
 
 /// The advice for a record of a later release.
-const NEWER: &str = "A later release may have written it, so this may not be corruption: do not \
-    restore anything. Start that release, or a kraftd that knows the record.";
+const NEWER: &str = "A later release may have written the record, so this may not be corruption: \
+    do not restore anything. Start that release, or a kraftd that knows the record.";
 
 /// Why a record cannot be applied. The message continues "the record at offset N".
 #[derive(Debug, thiserror::Error)]
@@ -170,8 +170,9 @@ impl<S: State> StateCheck<'_, S> {
     fn contradict(&mut self, path: &Path, what: String) {
         let finding = Finding::new(Severity::Wrong, "checkpoint-and-log", path, what);
         self.report.add(finding.advise(
-            "One of the two belongs to another log, or a bug wrote it: keep a copy of both, and \
-             let the node fetch everything from the other voters if these are consistent.",
+            "The checkpoint and the log come from different metadata logs, or a bug wrote one of \
+             them. Keep a copy of both. If the other voters are consistent, let this node fetch \
+             everything from them.",
         ));
     }
 
@@ -212,8 +213,8 @@ impl<S: State> StateCheck<'_, S> {
                 file.path.display()
             );
             let finding = Finding::new(Severity::Wrong, "state", &file.path, what);
-            let advice = "Its checksums are valid: keep a copy and report it, then \
-                          delete the file.";
+            let advice = "Its checksums are valid: keep a copy and report the bug, then delete the \
+                file.";
             self.report.add(finding.advise(advice));
         }
         let sound = !is_wrong && self.report.total() == findings;

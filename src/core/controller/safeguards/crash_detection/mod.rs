@@ -127,7 +127,7 @@ impl ReasonNotToFence {
             Self::NoWitness => "a broker that could take over its partitions shows no sign of life",
             Self::TooManyCrashes => "too many brokers seem to have crashed",
             Self::UncleanElection => "fencing it would cause an unclean election",
-            Self::Exempt => "it has a replica of a topic that allows unclean elections",
+            Self::Exempt => "the broker has a replica of a topic that allows unclean elections",
         }
     }
 }

@@ -113,8 +113,8 @@ impl Quarantine {
         let id = probation.leader;
         let backoff_ms = probation_backoff_ms(view, self.failures);
         tracing::warn!(
-            "Broker {id} has failed its probation as a leader; the next attempt is in {backoff_ms} \
-             ms"
+            "Broker {id} has failed its probation (a test as the leader of one partition); the \
+             next test is in {backoff_ms} ms"
         );
         self.next_probation_at = view.now.instant.plus_ms(backoff_ms);
     }
@@ -253,7 +253,8 @@ impl Quarantine {
         let record = planner.plan_leader_and_isr(found, id, isr)?;
 
         tracing::info!(
-            "Putting broker {id} on probation as the leader of {}-{}",
+            "Putting broker {id} on probation as the leader of {}-{}, to test whether it is still \
+             sick",
             found.topic.name(),
             found.index
         );

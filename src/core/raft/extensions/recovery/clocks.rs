@@ -70,8 +70,8 @@ impl ClockReports {
         if error_ms > TOLERANCE_MS {
             tracing::warn!(
                 "The local clock differs by {} s from the time derived from the other controllers \
-                 and the metadata log, so this node bases its epoch on the derived time: check the \
-                 clocks",
+                 and the metadata log. This node computes its next quorum epoch from the derived \
+                 time instead: check the clocks",
                 error_ms / 1_000
             );
         }

@@ -378,8 +378,9 @@ impl RecoveryEvidence {
         if self.is_unproven {
             tracing::warn!(
                 "Too few logs are intact to prove that no committed metadata is missing. If the \
-                 next leader is a Java controller or an older kraftd, it can reuse producer ids \
-                 and leader epochs: in that case use `kraftd recover`, unless nothing was lost"
+                 next leader is a Java controller or an older kraftd, that leader might reuse \
+                 producer ids and leader epochs. In that case use `kraftd recover`, unless you \
+                 know that nothing was lost"
             );
         }
     }
@@ -399,9 +400,9 @@ impl fmt::Display for RecoveryBlocker {
             Self::NotNeeded => f.write_str("no responding controller lists this node as a voter"),
             Self::Undecided(peer) => write!(
                 f,
-                "{peer} is running, but does not report its log. It is following a leader, \
-                 rejecting this node's requests, or recovering with an older kraftd, which then \
-                 needs an upgrade"
+                "{peer} is running, but does not report its log. That node is following a leader, \
+                 is rejecting this node's requests, or is recovering with an older kraftd (if so, \
+                 upgrade it)"
             ),
             Self::Silent {
                 names,
@@ -412,7 +413,8 @@ impl fmt::Display for RecoveryBlocker {
                 match option {
                     Some(option) => write!(
                         f,
-                        ". If that is impossible, start the recovering ones with {}",
+                        ". If that is impossible, start the recovering controllers (those that log \
+                         this warning) with {}",
                         advice(option, *accepted_log)
                     ),
                     None => {
@@ -422,19 +424,19 @@ impl fmt::Display for RecoveryBlocker {
             }
             Self::LostMajority(accepted_log) => write!(
                 f,
-                "all voters respond, but a majority has lost records. Restore them, or start the \
-                 recovering voters with {}",
+                "all voters respond, but a majority has lost records. Restore the metadata \
+                 directories of those voters, or start the recovering voters with {}",
                 advice("--accept-lost-log", *accepted_log)
             ),
             Self::OtherHistory(peer) => write!(
                 f,
-                "{peer} may have a conflicting metadata log. Restart it with the same \
-                 --keep-history, or stop it"
+                "{peer} may have a conflicting metadata log. Restart that node with the same \
+                 --keep-history value as this node, or stop it"
             ),
             Self::ChosenMissing(id) => write!(
                 f,
                 "voter {id}, whose log was chosen with --keep-history, is not responding or has no \
-                 log. Start it, or use `kraftd recover`"
+                 log. Start that voter, or use `kraftd recover`"
             ),
             Self::NonVoter(id) => write!(
                 f,

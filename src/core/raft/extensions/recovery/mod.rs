@@ -348,9 +348,9 @@ impl LossRecovery {
             Ok(epoch) => epoch,
             Err(epoch) => {
                 tracing::warn!(
-                    "The local clock is wrong, or a clock was wrong during an earlier recovery, so \
-                     this node continues in epoch {epoch}, which it may have used before: check \
-                     the clocks"
+                    "The local clock is wrong, or a clock was wrong during an earlier recovery. \
+                     This node therefore continues in epoch {epoch}, which it may have used \
+                     before: check the clocks"
                 );
                 epoch
             }

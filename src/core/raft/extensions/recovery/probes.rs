@@ -191,8 +191,8 @@ impl LossRecovery {
         match local_voter {
             Some(voter) if voter.log_end > end.0 => {
                 tracing::warn!(
-                    "This node acknowledged records below offset {}, but its log ended at {end} \
-                     when it started",
+                    "This node had acknowledged records up to offset {}, but at startup its log \
+                     ended at offset {end}",
                     voter.log_end
                 );
                 LogVerification::Changed(Some(Loss::Copied))

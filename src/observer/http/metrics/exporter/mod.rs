@@ -115,13 +115,15 @@ fn read(path: &Path) -> (Option<Rules>, Vec<Finding>) {
     };
     match Rules::read(path) {
         Ok((rules, skipped)) => {
-            let fix = "rewrite it if an alert or a dashboard needs its series from a controller";
+            let fix = "rewrite that rule if an alert or a dashboard needs the controller metrics \
+                that it matches";
             let warnings = skipped.iter().map(|rule| warning(rule.to_string(), fix));
             (Some(rules), warnings.collect())
         }
         Err(error) => {
             let rule = format!("the JMX exporter's rules in this file are not applied: {error}");
-            let fix = "correct the file, or use the metric names of docs/metrics.md";
+            let fix = "correct the JMX exporter's config file, or use the metric names of \
+                docs/metrics.md";
             (None, vec![warning(rule, fix)])
         }
     }

@@ -251,13 +251,21 @@ async fn messages_of_commands(server: Tls, client: Tls) -> [String; 2] {
 #[tokio::test]
 async fn error_names_the_side_that_must_act() {
     for (server_keys, client_keys, fix) in [
-        ("expired.pem", "client.pem", "; renew it in the server's"),
+        (
+            "expired.pem",
+            "client.pem",
+            "; renew the certificate in the server's",
+        ),
         (
             "ca-leaf-expired.pem",
             "client.pem",
-            "; renew it in the server's",
+            "; renew the certificate in the server's",
         ),
-        ("future.pem", "client.pem", "; replace it in the server's"),
+        (
+            "future.pem",
+            "client.pem",
+            "; replace the certificate in the server's",
+        ),
         (
             "elsewhere.pem",
             "client.pem",

@@ -97,7 +97,7 @@ fn log_without_committed_record_is_refused() {
     refused(
         &options,
         FaultKind::Damaged,
-        &["offset 24 has epoch 3", "committed one had 2"],
+        &["offset 24 has epoch 3", "committed one had epoch 2"],
     );
 }
 

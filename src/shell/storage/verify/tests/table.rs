@@ -570,7 +570,7 @@ fn bootstrap_checkpoint_can_be_missing() {
 fn advice_for_damaged_checkpoint_depends_on_log() {
     let dir = fixture(STOPPED);
     change(&inner(dir.path(), NEWEST), |bytes| bytes[3000] ^= 1);
-    assert!(shown(&report(dir.path())).contains("A start ignores it"));
+    assert!(shown(&report(dir.path())).contains("kraftd ignores this snapshot"));
     // The log is damaged too.
     flip_second_batch(dir.path());
     let both = report(dir.path());
