@@ -193,7 +193,7 @@ impl Listeners {
             (tls, "security.protocol=SSL", "certificate"),
             (tls, &certificate("self"), "certificate"),
             (tls, "security.protocol=PLAINTEXT", "needs TLS"),
-            (plain, "", "has no TLS"),
+            (plain, "", "does not use TLS"),
             (
                 plain,
                 "security.protocol=SASL_PLAINTEXT",
