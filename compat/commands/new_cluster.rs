@@ -1,5 +1,5 @@
 //! The guide from an empty machine on: the configs and commands of "Start a new cluster" as they
-//! stand, and then the restore of a backup in that cluster.
+//! stand, then the restore of a backup in that cluster, and the way to undo that restore.
 
 use std::fs;
 use std::path::PathBuf;
@@ -7,19 +7,21 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::harness::{Block, Server, block, free_port, release, run, shell, tool_script};
+use crate::harness::{
+    Block, Driver, LIMITED, Server, block, free_port, release, run, shell, tool_script,
+};
 
 const PAGE: &str = "new-cluster.md";
 const CONFIGURE: &str = "Configure the controllers";
 const START: &str = "Format and start the controllers";
 const ADD_BROKERS: &str = "Add the brokers";
+
+const BACKUP_PAGE: &str = "backup.md";
+const BACK_UP: &str = "Back up";
 const RESTORE: &str = "Restore a backup";
 
 const VOTERS: [usize; 3] = [1, 2, 3];
 const BROKER: usize = 11;
-
-/// Ends the loops of the guide, which wait for ever.
-const LIMITED: &str = r#"exec timeout 240 sh -euc "$0""#;
 
 /// One machine in place of the guide's hosts.
 struct Site {
@@ -73,11 +75,8 @@ impl Site {
             .env("BROKER_CLIENT_CONFIG", "/dev/null")
             .env("CONFIG", self.config(id))
             .env("RELEASE", minor_release)
-            .env("BACKUP", "backup.tgz")
             .env("VOTERS", "1,2,3")
-            .env("OTHER", format!("data-{BROKER}"))
-            .env("NEW", "new")
-            .env("FOLDER", format!("new/node-{id}"));
+            .env("OTHER", format!("data-{BROKER}"));
         shell
     }
 
@@ -92,6 +91,25 @@ impl Site {
     #[track_caller]
     fn step(&self, id: usize, block: Block) -> String {
         self.command(id, &block.text())
+    }
+
+    /// The same after a line that sets more shell variables.
+    #[track_caller]
+    fn step_with(&self, id: usize, variables: &str, block: Block) -> String {
+        self.command(id, &format!("{variables}\n{}", block.text()))
+    }
+
+    /// Steps 2 to 4 of the restore. Returns the report of the dry run.
+    fn restore(&self, backup: &str) -> String {
+        let new = format!("from-{backup}");
+        let variables = format!("BACKUP={backup} NEW={new}");
+        let report = self.step_with(1, &variables, block(BACKUP_PAGE, RESTORE, 0));
+        self.step_with(1, &variables, block(BACKUP_PAGE, RESTORE, 1));
+        for id in VOTERS {
+            let folder = format!("FOLDER={new}/node-{id}");
+            self.step_with(id, &folder, block(BACKUP_PAGE, RESTORE, 2));
+        }
+        report
     }
 
     fn start(&self, id: usize, command: &str) -> Server {
@@ -109,6 +127,13 @@ impl Site {
     }
 }
 
+fn stop_all(mut broker: Server, controllers: [Server; 3]) {
+    broker.stop();
+    for mut controller in controllers {
+        controller.stop();
+    }
+}
+
 #[runs::in_promises]
 fn the_guide_starts_a_cluster_and_restores_its_backup() {
     let site = Site::new();
@@ -119,7 +144,7 @@ fn the_guide_starts_a_cluster_and_restores_its_backup() {
         site.write_config(id, &block(PAGE, CONFIGURE, position).properties());
         site.step(id, block(PAGE, START, 1));
     }
-    let mut controllers = site.start_controllers();
+    let controllers = site.start_controllers();
     site.step(1, block(PAGE, START, 3));
 
     // The broker. The last line of its block runs in the foreground.
@@ -128,7 +153,7 @@ fn the_guide_starts_a_cluster_and_restores_its_backup() {
     let commands = block(PAGE, ADD_BROKERS, 0).text();
     let (format, start_broker) = commands.trim_end().rsplit_once('\n').expect("two commands");
     site.command(BROKER, format);
-    let mut broker = site.start(BROKER, start_broker);
+    let broker = site.start(BROKER, start_broker);
     let status = site.step(1, block(PAGE, ADD_BROKERS, 1));
     let healthy = status.lines().find(|line| line.starts_with("Healthy"));
     assert!(
@@ -139,24 +164,35 @@ fn the_guide_starts_a_cluster_and_restores_its_backup() {
     // A backup, and a change that it lacks.
     site.step(1, block("first-look.md", "Save a profile", 0));
     site.topics("--create --topic orders");
-    site.step(1, block("backup.md", "Back up", 0));
+    site.step_with(1, "BACKUP=old.tgz", block(BACKUP_PAGE, BACK_UP, 0));
     site.topics("--create --topic payments");
+    let (mut client, address) = (Driver::start(), site.localized("b-1:9092"));
+    client.job(&["produce", &address, "payments", "2", "plain"]);
 
     // The restore.
-    broker.stop();
-    for controller in &mut controllers {
-        controller.stop();
-    }
-    let report = site.step(1, block("backup.md", RESTORE, 0));
+    stop_all(broker, controllers);
+    let of_the_broker = format!("DIR=data-{BROKER} BACKUP=broker.tgz");
+    site.step_with(BROKER, &of_the_broker, block(BACKUP_PAGE, BACK_UP, 1));
+    let report = site.restore("old.tgz");
     assert!(report.contains("topics/byName/payments"), "{report}");
-    site.step(1, block("backup.md", RESTORE, 1));
-    for id in VOTERS {
-        site.step(id, block("backup.md", RESTORE, 2));
-    }
-    let _controllers = site.start_controllers();
-    let _broker = site.start(BROKER, start_broker);
-    site.step(1, block("backup.md", RESTORE, 3));
+    let controllers = site.start_controllers();
+    let broker = site.start(BROKER, start_broker);
+    site.step(1, block(BACKUP_PAGE, RESTORE, 3));
 
     assert_eq!(site.topics("--list").trim(), "orders");
     site.topics("--create --topic returns");
+
+    // The broker's backup undoes the restore, and the stray directory has the messages.
+    stop_all(broker, controllers);
+    site.restore("broker.tgz");
+    let strays = format!("STRAYS='data-{BROKER}/payments-*-stray'");
+    let copy_back = block("emergencies.md", "Stray partitions", 1);
+    assert_eq!(site.step_with(BROKER, &strays, copy_back), "");
+    let _controllers = site.start_controllers();
+    let _broker = site.start(BROKER, start_broker);
+    site.step(1, block(BACKUP_PAGE, RESTORE, 3));
+
+    assert_eq!(site.topics("--list").trim(), "orders\npayments");
+    let messages = client.job(&["read", &address, "payments"]);
+    assert_eq!(messages, ["value-0", "value-1"]);
 }

@@ -6,10 +6,8 @@ use super::files::{ADMIN, CONTROLLERS, write};
 use super::record::Answer;
 use super::trial::Trial;
 pub(super) use crate::harness::{Block, block};
-use crate::harness::{CLUSTER_ID, Timeout, run, shell, tool_script};
+use crate::harness::{CLUSTER_ID, LIMITED, Timeout, run, shell, tool_script};
 
-/// Ends the loops of the guide, which wait for ever.
-const LIMITED: &str = r#"exec timeout 240 sh -euc "$0""#;
 /// A finding that lasts so long is no passing effect of an election or a start.
 const SETTLE_MAX: Duration = Duration::from_secs(15);
 
