@@ -1,5 +1,5 @@
 # Three controllers, a broker for clients on localhost:9092, and an observer with its page on
-# http://localhost:9404. See install.md.
+# http://localhost:9404. See docs/guide/containers.md.
 x-cluster: &cluster
   KAFKA_CONTROLLER_LISTENER_NAMES: CONTROLLER
   KAFKA_CONTROLLER_QUORUM_VOTERS: 1@kraftd-1:9093,2@kraftd-2:9093,3@kraftd-3:9093

@@ -1,5 +1,5 @@
 # Three controllers with the node ids 9000 to 9002 and an observer, for Kubernetes 1.28 or newer.
-# See install.md.
+# See docs/guide/containers.md.
 apiVersion: v1
 kind: Service
 metadata:

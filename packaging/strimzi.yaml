@@ -1,5 +1,5 @@
 # Controllers and an observer for the Strimzi cluster `my-cluster` in the namespace `kafka`.
-# An example that was never applied to a Strimzi operator. See install.md.
+# An example that was never applied to a Strimzi operator. See docs/guide/containers.md.
 #
 # The pool keeps Strimzi's image, and mounts kraftd's as a volume (Strimzi 0.47 or newer, on a
 # Kubernetes with image volumes). For an existing pool, add only `template`. Remove it to roll back.
