@@ -104,7 +104,7 @@ def add(node):
 
 
 def migration():
-    combined, new = Node(1, "broker,controller"), [Node(11), Node(12), Node(13)]
+    combined, new = SoleBroker(1, "broker,controller"), [Node(11), Node(12), Node(13)]
     is_static = RELEASE != "3.9"
     combined.configure([combined], is_static).format("" if is_static else "--standalone").start()
     client = Client(combined.broker)
