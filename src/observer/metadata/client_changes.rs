@@ -1,7 +1,7 @@
 //! The recent changes that can break clients, which `status` shows below its verdict.
 //!
 //! A running node takes them from its [`Recent`] events. A command finds them during its replay,
-//! with a [`ChangeScanner`](super::scanner::ChangeScanner).
+//! with a `ChangeScanner`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -69,7 +69,7 @@ impl ChangeLog {
     }
 }
 
-/// The changes within [`WINDOW_MS`] that can break clients.
+/// The changes within `WINDOW_MS` that can break clients.
 #[derive(Clone, Debug)]
 pub struct RecentChanges {
     /// The newest first.
