@@ -66,7 +66,8 @@ impl Figure {
         };
         let number = match value.round() {
             whole @ 1_000.0.. => format!("{},{:03}", whole.div_euclid(1e3), whole % 1e3),
-            whole @ 10.0.. => whole.to_string(),
+            // From 9.95 on, one decimal would show 10.0.
+            whole if value >= 9.95 => whole.to_string(),
             _ if value >= 1.0 || unit == " s" => format!("{value:.1}"),
             _ => format!("{value:.2}"),
         };
@@ -144,4 +145,13 @@ fn figure_is_the_median_of_the_newest_build_and_java_is_at_its_best() {
                 | c | 0.4 s | over 90 s | |\n| d | 0.29 ms | not measured | |\n";
     let text = filled(table, &lines.map(Round::parse));
     assert!(text.ends_with(rows), "{text}");
+}
+
+#[test]
+fn figure_below_ten_keeps_its_decimal() {
+    let texts = [9.53, 9.96, 10.4].map(|value| {
+        let is_cut_off = false;
+        Figure { value, is_cut_off }.text("s")
+    });
+    assert_eq!(texts, ["9.5 s", "10 s", "10 s"]);
 }
