@@ -15,6 +15,7 @@ const FUNCTIONS: Block = step(0);
 pub(super) const LIST: Block = step(1);
 pub(super) const KEEP_HANGING: Block = step(2);
 pub(super) const ABORT: Block = step(3);
+pub(super) const WAIT_FOR_ALL: Block = block("power-cut.md", "Extend the wait", 0);
 pub(super) const END_WAIT: Block = block("power-cut.md", "End the wait", 0);
 pub(super) const COMPARE_AGAIN: Block = block("power-cut.md", "End the wait", 1);
 
