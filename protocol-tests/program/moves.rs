@@ -23,6 +23,8 @@ const PARTITION: &str = "__cluster_metadata-0";
 struct Site {
     node: Node,
     broker_port: u16,
+    /// Of broker 2, which joins in [`Site::run_again`].
+    late_broker_port: u16,
     /// Of the new voters 11 to 13.
     ports: [u16; 3],
     dir: TempDir,
@@ -39,6 +41,7 @@ impl Site {
         let site = Self {
             node: controller.stop(),
             broker_port,
+            late_broker_port: free_port(),
             ports: [0; 3].map(|_| free_port()),
             dir: tempfile::tempdir().unwrap(),
         };
@@ -55,12 +58,15 @@ impl Site {
         ));
     }
 
-    /// The old quorum goes on, and commits a change.
+    /// The old quorum goes on, and commits an ACL and the registration of broker 2.
     fn run_again(&mut self) {
         let node = std::mem::replace(&mut self.node, Node::new());
         node.configure(&format!("{AUTHORIZER}\n{ACCESS}"));
         let controller = Kraftd::start_until(node, ACTIVE);
         controller.allow("User:late", 3, (2, "orders"));
+        let mut request = registration(2);
+        request.listeners[0].port = self.late_broker_port;
+        assert_eq!(controller.call(4, &request).error_code, 0);
         self.node = controller.stop();
         self.write_old_file();
     }
@@ -251,6 +257,57 @@ fn recovery_from_an_older_copy_needs_consent() {
 }
 
 #[test]
+fn refusal_lists_all_that_its_flag_waives_and_the_flag_warns_of_each() {
+    let mut site = Site::new();
+    site.run_again();
+    let words = format!(
+        "recover old --to new --compare {} --voters 1@{HOST}:{}",
+        site.node.root(),
+        site.node.port
+    );
+    site.kraftd(&words).assert(0, "");
+    // The backup does not know broker 2.
+    site.node.configure(&format!("{AUTHORIZER}\n{ACCESS}"));
+    let _broker = TcpListener::bind(("localhost", site.late_broker_port)).unwrap();
+    let words = format!("apply new {}", site.node.config);
+
+    let before = content(site.node.path(""));
+    let refused = site.kraftd(&words);
+    assert!(content(site.node.path("")) == before);
+    let accepted = site.kraftd(&format!("{words} --accept-loss"));
+
+    refused.assert(1, "add --accept-loss");
+    for words in [
+        "which the folder lacks",
+        "found a newer copy",
+        "broker 2 still listens",
+        "deletes the messages",
+    ] {
+        refused.assert(1, words);
+        accepted.assert(0, words);
+    }
+}
+
+#[test]
+fn each_running_broker_is_named_and_a_running_voter_leaves_only_a_warning() {
+    let mut site = Site::new();
+    site.run_again();
+    fs::remove_dir_all(site.path("old")).unwrap();
+    copy(&site.node.path(""), &site.path("old"));
+    site.write("new").assert(0, "");
+    let listen = |port| TcpListener::bind(("localhost", port)).unwrap();
+    let _brokers = [site.broker_port, site.late_broker_port].map(listen);
+
+    let refused = site.apply("new", 11, "");
+    refused.assert(1, "broker 1 still listens");
+    refused.assert(1, "broker 2 still listens");
+
+    let _voter = TcpListener::bind((HOST, site.ports[1])).unwrap();
+    site.apply("new", 11, "")
+        .assert(0, "brokers 1, 2 and voter 12 are running");
+}
+
+#[test]
 fn quorum_that_no_broker_has_joined_gives_way_to_a_later_move() {
     let mut site = Site::new();
     site.write("first").assert(0, "");
@@ -310,7 +367,10 @@ fn voter_without_the_authorizer_does_not_open_access() {
     copy(&site.path("new/node-11"), &voter.path(""));
     run(&mut voter.start()).assert(1, "The metadata has ACLs");
     voter.configure_as(11, "authorizer.class.name=");
-    voter.run_until("kraftd started");
+    let warning = "authorizer.class.name of this voter is empty";
+    site.kraftd(&words).assert(0, warning);
+    let log = voter.run_until("kraftd started");
+    assert!(log.contains(warning), "{log}");
 
     let file = site.path("old/server.properties");
     fs::write(
@@ -319,6 +379,8 @@ fn voter_without_the_authorizer_does_not_open_access() {
     )
     .unwrap();
     site.write("other").assert(1, "The metadata has ACLs");
+    edit(&file, |bytes| bytes.extend(b"authorizer.class.name=\n"));
+    site.write("other").assert(0, warning);
 }
 
 #[test]

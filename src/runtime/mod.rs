@@ -183,8 +183,13 @@ impl Start<'_> {
             .collect();
         let image = load_image(config, &opened, &thread).await?;
         if opened.recovered.is_unused {
-            let is_set = config.originals.contains_key(AUTHORIZER);
-            check_authorizer(&image.image, is_set)?;
+            let class = config
+                .originals
+                .get(AUTHORIZER)
+                .map(|value| value.0.as_str());
+            if let Some(warning) = check_authorizer(&image.image, class)? {
+                tracing::warn!("{warning}");
+            }
         }
         let parts = parts::build(config, &opened, image, &ports, clock, Some(self.recovery))?;
         parts::log_start(config, &opened, &parts);

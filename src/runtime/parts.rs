@@ -107,20 +107,30 @@ fn check_voters(config: &Config, opened: &Opened, voters: &[VoterNode]) -> anyho
 }
 
 /// A new file for a voter of a new quorum easily lacks the authorizer. ACLs prove that the old
-/// controllers had one. `is_set` tells whether the file has the key, even with an empty value.
+/// controllers had one. `class` is the value of the config in the file. An empty value waives this
+/// guard, and the result is then a warning.
 ///
 /// # Errors
 /// The voter would allow every request, and its file does not ask for that.
-pub fn check_authorizer(image: &Image, is_set: bool) -> anyhow::Result<()> {
-    if !is_set && !image.acls().by_id().is_empty() {
+pub fn check_authorizer(image: &Image, class: Option<&str>) -> anyhow::Result<Option<String>> {
+    if image.acls().by_id().is_empty() {
+        return Ok(None);
+    }
+
+    let Some(class) = class else {
         bail!(
             "The metadata has ACLs, but server.properties of this voter does not set {AUTHORIZER}, \
              so any user could delete topics. Set {AUTHORIZER}, super.users and \
              allow.everyone.if.no.acl.found as on the old controllers. To run without an \
              authorizer, set {AUTHORIZER} to an empty value"
         );
-    }
-    Ok(())
+    };
+    Ok(class.trim().is_empty().then(|| {
+        format!(
+            "The metadata has ACLs, but {AUTHORIZER} of this voter is empty, so any user can \
+             delete topics"
+        )
+    }))
 }
 
 /// The advertised endpoints of the controller listeners.

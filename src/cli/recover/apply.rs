@@ -22,6 +22,8 @@ use kraftd_shell::storage::listing::PARTITION_DIR;
 use rustix::process::geteuid;
 
 use super::folder::{Folder, is_unused};
+use super::ports;
+use super::risks::{self, Risk};
 use crate::cli::progress::phase;
 use crate::cli::{path, report};
 use crate::observer::metadata::origin::Origin;
@@ -37,7 +39,8 @@ pub(in crate::cli) struct ApplyArgs {
     /// The node's server.properties. A server.properties in FOLDER replaces this file.
     #[arg(value_name = "FILE", value_parser = path::parser())]
     config: PathBuf,
-    /// Continue even if FOLDER lacks newer metadata changes, or a broker is still running.
+    /// Continue even if FOLDER lacks newer metadata changes, or a broker is still running. The
+    /// command warns of each.
     #[arg(long)]
     accept_loss: bool,
 }
@@ -84,8 +87,8 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
     if is_in_use {
         bail!("{} is in use: stop node {id} first", node.dir.display());
     }
-    if !has_log && !args.accept_loss {
-        node.check_loss(&folder)?;
+    if !has_log {
+        risks::refuse_or_warn(node.risks(&folder), args.accept_loss)?;
     }
 
     let file = new.map(|new| NewFile {
@@ -218,8 +221,10 @@ impl<'a> Node<'a> {
             );
         }
 
-        if is_voter {
-            check_authorizer(&folder.past.image, self.file.get(AUTHORIZER).is_some())?;
+        if is_voter
+            && let Some(warning) = check_authorizer(&folder.past.image, self.file.get(AUTHORIZER))?
+        {
+            report::note(&format!("warning: {warning}"));
         }
         Ok(())
     }
@@ -285,38 +290,41 @@ impl<'a> Node<'a> {
             && !self.past.as_ref().is_some_and(is_fork)
     }
 
-    fn check_loss(&self, folder: &Folder<'_>) -> anyhow::Result<()> {
-        let id = self.id;
-        if let Some(lost) = self
-            .past
-            .as_ref()
-            .and_then(|past| folder.lacks(&self.dir, past))
+    /// All ways in which replacing its log can lose data.
+    fn risks(&self, folder: &Folder<'_>) -> Vec<Risk> {
+        let mut risks = Vec::new();
+        if let Some(past) = &self.past
+            && let Some(lost) = folder.lacks(&self.dir, past)
         {
-            bail!(
-                "node {id} has {lost}, which the folder lacks. If this node has already joined the \
-                 new quorum, do nothing. Otherwise stop all nodes, and run `kraftd move` or \
-                 `kraftd recover` again with a new copy of {}. To install the new metadata log \
-                 anyway and lose that metadata, add --accept-loss",
-                self.dir.display()
-            );
+            risks.push(Risk::NewerLog {
+                node: self.id,
+                dir: self.dir.clone(),
+                lost,
+            });
         }
         if folder.run.is_behind {
-            bail!(
-                "`kraftd recover` found a newer copy of the metadata than the source that it used: \
-                 run `kraftd recover` again with the newer copy as the source. To discard the \
-                 newer changes instead, add --accept-loss"
-            );
+            risks.push(Risk::NewerCopy);
         }
-        if self.file.is_controller()
-            && let Some((broker, address)) = folder.running_broker(id, self.file)?
-        {
-            bail!(
-                "broker {broker} still listens at {address}, and would delete the topics that the \
-                 new quorum lacks: stop all brokers first. If that port belongs to a proxy or to \
-                 another cluster, add --accept-loss"
-            );
+        if self.file.is_controller() {
+            risks.extend(self.running_brokers(folder));
         }
-        Ok(())
+        risks
+    }
+
+    fn running_brokers(&self, folder: &Folder<'_>) -> Vec<Risk> {
+        let is_other = |(id, _): &ports::Port| *id != self.id;
+
+        // Only the node's current log knows a broker that has joined or moved since a backup.
+        let mut brokers = Vec::from_iter(ports::of_brokers(&folder.past.image));
+        if let Some(past) = &self.past {
+            let mut later = Vec::from_iter(ports::of_brokers(&past.image));
+            later.retain(|port| !brokers.contains(port));
+            brokers.append(&mut later);
+        }
+        brokers.retain(is_other);
+
+        let voters = ports::of_voters(&folder.quorum.voters).chain(self.file.static_voters());
+        risks::of_running_brokers(brokers, voters.filter(is_other).collect())
     }
 
     /// Returns what it has done.

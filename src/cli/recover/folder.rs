@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, bail};
 use kraftd_core::types::format::{examples, form};
-use kraftd_core::types::{NodeId, OffsetAndEpoch, PortState, ReplicaKey};
+use kraftd_core::types::{NodeId, OffsetAndEpoch, ReplicaKey};
 use kraftd_shell::config::moved::NodeFile;
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::backup::rebuild::Quorum;
@@ -13,7 +13,6 @@ use kraftd_shell::storage::formats::origin_file::Run;
 use kraftd_shell::storage::listing::PARTITION_DIR;
 
 use super::content::{matters, position};
-use super::ports;
 use crate::cli::progress::phase;
 use crate::cli::verified;
 use crate::observer::metadata::change::Change;
@@ -79,16 +78,18 @@ impl<'a> Folder<'a> {
         let mut topics = Vec::from_iter(present.image.topics());
         topics.retain(|topic| self.past.image.topic_by_id(topic.id()).is_none());
         let names = Vec::from_iter(topics.iter().take(5).map(|topic| topic.name()));
-        match topics.len() {
-            0 => self
-                .is_behind(dir, present)
-                .then(|| format!("changes up to {}", iso_time(present.provenance.time))),
-            count => Some(format!(
-                "the {} {}",
-                form(count, "topic", "topics"),
-                examples(&names, count)
-            )),
+
+        let mut lost = Vec::new();
+        if !topics.is_empty() {
+            let noun = form(topics.len(), "topic", "topics");
+            lost.push(format!("the {noun} {}", examples(&names, topics.len())));
         }
+        // Beside its topics, the log can have newer ACLs, configs and users.
+        if self.is_behind(dir, present) {
+            let time = iso_time(present.provenance.time);
+            lost.push(format!("changes up to {time}"));
+        }
+        (!lost.is_empty()).then(|| lost.join(" and "))
     }
 
     /// A log that is further ahead only by records without effect has nothing more.
@@ -99,26 +100,6 @@ impl<'a> Folder<'a> {
         let idle = run.filter(|run| is_idle(dir, present, *run));
         rank(idle.map_or_else(|| position(present), |run| run.source)) > rank(source)
             && has_changed(dir, source, present, matters)
-    }
-
-    /// A broker that listens although no other voter does. It then has the old metadata, and
-    /// deletes the topics that the new quorum lacks.
-    pub(super) fn running_broker(
-        &self,
-        own: NodeId,
-        file: &NodeFile,
-    ) -> anyhow::Result<Option<ports::Port>> {
-        let first_open = |all: Vec<ports::Port>| -> anyhow::Result<_> {
-            let mut states =
-                ports::probe(all.into_iter().filter(|(id, _)| *id != own))?.into_iter();
-            let open = states.find(|(.., state)| *state == PortState::Accepts);
-            Ok(open.map(|(id, address, _)| (id, address)))
-        };
-        let Some(broker) = first_open(ports::of_brokers(&self.past.image).collect())? else {
-            return Ok(None);
-        };
-        let voters = ports::of_voters(&self.quorum.voters).chain(file.static_voters());
-        Ok(first_open(voters.collect())?.is_none().then_some(broker))
     }
 }
 

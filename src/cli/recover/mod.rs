@@ -10,6 +10,7 @@ mod plan;
 mod ports;
 mod print;
 pub(super) mod relocate;
+mod risks;
 mod voters;
 
 use std::path::PathBuf;

@@ -106,8 +106,11 @@ impl<'a> NewFiles<'a> {
         }
         let new = Self::derive(old, &plan.new, overrides)?;
         for node in new.nodes.iter().filter(|node| node.file.is_controller()) {
-            runtime::check_authorizer(image, node.file.get(AUTHORIZER).is_some())
+            let warning = runtime::check_authorizer(image, node.file.get(AUTHORIZER))
                 .map_err(|why| anyhow!("node {}: {why:#}. Use --override for that", node.id))?;
+            if let Some(warning) = warning {
+                report::note(&format!("warning: node {}: {warning}", node.id));
+            }
         }
         if !missing.is_empty() {
             report::note(&format!(
