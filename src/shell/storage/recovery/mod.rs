@@ -39,6 +39,7 @@ pub(super) mod takeover;
 #[cfg(test)]
 mod tests;
 mod vote;
+mod waiver;
 
 use std::path::{Path, PathBuf};
 
@@ -119,14 +120,16 @@ impl OpenOptions {
             || refusals.iter().any(|it| !it.is_repairable)
             || !self.may_repair(&plan)?
         {
-            return plan.accept();
+            return plan.accept(self.repair);
         }
-        match refusals.first() {
-            Some(finding) => warn!("{}", finding.what),
-            None => warn!("{} is missing or empty", self.dir.display()),
+        if refusals.is_empty() {
+            warn!("{} is missing or empty", self.dir.display());
+        }
+        for warning in plan.warnings_before_repair(self.repair) {
+            warn!("{warning}");
         }
         plan.repair()?;
-        examine(&self.dir, context)?.accept()
+        examine(&self.dir, context)?.accept(self.repair)
     }
 
     fn may_repair(&self, plan: &Plan) -> Result<bool> {
@@ -274,13 +277,19 @@ impl Plan {
     /// Returns the plan if a start may carry it out, and logs the findings that do not prevent it.
     ///
     /// # Errors
-    /// The first finding that does. One that no repair removes comes before the others.
-    pub(crate) fn accept(self) -> Result<Self> {
+    /// The first finding that does. One that no repair removes comes before the others. If the
+    /// error offers `--accept-lost-log`, it names all findings that the option waives.
+    pub(crate) fn accept(self, options: RepairOptions) -> Result<Self> {
         let refusals = (self.findings.iter()).filter_map(|it| Some((it, it.refusal?)));
         if let Some((finding, kind)) = refusals.min_by_key(|(it, _)| it.is_repairable) {
+            let sentence = if finding.offers_loss {
+                self.refusal_with_option(finding, options)
+            } else {
+                finding.sentence()
+            };
             return Err(StorageFault {
                 offers_loss: finding.offers_loss,
-                ..StorageFault::new(kind, &finding.path, finding.sentence())
+                ..StorageFault::new(kind, &finding.path, sentence)
             });
         }
         for finding in &self.findings {

@@ -122,6 +122,26 @@ fn only_voter_needs_the_option_to_drop_records() {
 }
 
 #[test]
+fn refusal_and_repair_name_all_damage_that_the_option_waives() {
+    let (_dir, options) = crashed();
+    let snapshot = snapshot_at(&options, id(10, 1));
+    for batch in [5, 15] {
+        damage(&log_file(&options), |bytes| bytes[batch * BATCH + 80] ^= 1);
+    }
+    damage(&snapshot, |bytes| bytes[70] ^= 1);
+    let [first, second] = [5, 15].map(|batch| format!("byte {}", batch * BATCH));
+    let words = [&first, &second, ".checkpoint", "all later ones are lost"];
+
+    refused(&options, FaultKind::Damaged, &words);
+
+    let plan = examine(&options.dir, Context::default()).unwrap();
+    let warnings = plan.warnings_before_repair(options.repair).join("\n");
+    for word in words {
+        assert!(warnings.contains(word), "{word:?} is not in: {warnings}");
+    }
+}
+
+#[test]
 fn recorded_directory_with_version_1_of_own_files_opens() {
     let dir = fixture("kraftd/vote-v1");
     let options = options(dir.path());
