@@ -81,6 +81,21 @@ fn format_names_the_options_that_it_has_not_applied() {
 }
 
 #[test]
+fn format_names_the_log_of_an_unknown_cluster_that_its_flag_would_adopt() {
+    let (node, other) = (Node::lived("dynamic-stopped"), Node::new());
+    other.format(CLUSTER, &["-s"]).assert(0, "");
+    node.configure(&format!("log.dirs={},{}", node.root(), other.root()));
+    let words = "records a cluster id";
+    let refused = node.format(CLUSTER, &["-s"]);
+    assert!(!refused.assert(1, "--ignore-formatted").err.contains(words));
+
+    fs::remove_file(node.path("meta.properties")).unwrap();
+    let refused = node.format(CLUSTER, &["-s"]);
+    refused.assert(1, "--ignore-formatted").assert(1, words);
+    node.format(CLUSTER, &["-s", "-g"]).assert(0, words);
+}
+
+#[test]
 fn stray_folder_is_reported_and_keeps_the_exit_codes() {
     let node = Node::lived("dynamic-stopped");
     let folder = node.path("gone.a-0.5f0c-stray");

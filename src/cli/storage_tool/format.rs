@@ -254,9 +254,12 @@ fn unformatted(
             }
             Ok(None) => todo.push(dir),
             Ok(Some(_)) if !args.ignore_formatted => {
+                // The first line is Kafka's, which scripts compare.
+                let waived = restore::waived_by_flag(&config.metadata_log_dir, args);
+                let second_line = waived.map_or_else(String::new, |text| format!("\n{text}"));
                 bail!(
                     "Log directory {} is already formatted. Use --ignore-formatted to ignore this \
-                     directory and format the others.",
+                     directory and format the others.{second_line}",
                     dir.display()
                 );
             }

@@ -10,6 +10,7 @@ use kraftd_core::types::{NodeId, Offset, Uuid};
 use kraftd_shell::storage::directory::PARTITION_DIR;
 use kraftd_shell::storage::fault::Result;
 use kraftd_shell::storage::formats::commit_file::{self, COMMIT_FILE};
+use kraftd_shell::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use kraftd_shell::storage::reader::{Item, Role, Source};
 use kraftd_shell::storage::recovery::presence;
 
@@ -25,18 +26,46 @@ pub(super) fn find_log(dir: &Path, args: &FormatArgs) -> Result<Option<Source>> 
     if !source.has_records() {
         return Ok(None);
     }
-    let names_cluster = matches!(commit_file::read(&partition.join(COMMIT_FILE)), Ok(Some(_)));
-    if names_cluster || !args.ignore_formatted {
+    if names_cluster(&partition) || !args.ignore_formatted {
         presence::check_unformatted(dir, Some(&args.cluster_id))?;
     } else {
-        report::complain(&format!(
-            "Warning: no file in {} records a cluster id. Start this node only if this metadata \
-             log belongs to cluster {}.",
-            partition.display(),
-            args.cluster_id
-        ));
+        report::complain(&format!("Warning: {}", unknown_cluster(&partition, args)));
     }
     Ok(Some(source))
+}
+
+/// What `--ignore-formatted` would waive in the metadata log directory `dir`, apart from skipping
+/// formatted directories.
+pub(super) fn waived_by_flag(dir: &Path, args: &FormatArgs) -> Option<String> {
+    let partition = dir.join(PARTITION_DIR);
+    let is_unformatted = matches!(
+        MetaProperties::read(&dir.join(META_PROPERTIES_FILE)),
+        Ok(None)
+    );
+    // The flag does not waive an unreadable directory: `find_log` refuses it.
+    let has_log = || Source::open_partition(&partition).is_ok_and(|log| log.has_records());
+
+    (is_unformatted && has_log() && !names_cluster(&partition)).then(|| {
+        format!(
+            "That flag also writes a new {META_PROPERTIES_FILE} for the metadata log in {}, \
+             although {}",
+            dir.display(),
+            unknown_cluster(&partition, args)
+        )
+    })
+}
+
+fn names_cluster(partition: &Path) -> bool {
+    matches!(commit_file::read(&partition.join(COMMIT_FILE)), Ok(Some(_)))
+}
+
+fn unknown_cluster(partition: &Path, args: &FormatArgs) -> String {
+    format!(
+        "no file in {} records a cluster id. Start this node only if this metadata log belongs to \
+         cluster {}.",
+        partition.display(),
+        args.cluster_id
+    )
 }
 
 /// The directory id of `node` in the newest readable voters record. Damage is left to the start.
