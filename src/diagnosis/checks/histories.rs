@@ -81,7 +81,8 @@ pub fn finding(split: HistoryConflict, side: impl Fn(NodeId) -> Option<Side>) ->
         "{start} First stop each broker that follows the log to be discarded. Such a broker loses \
          the partitions that the chosen log lacks: see docs/recovery.md#conflicting-metadata-logs. \
          Then, if all voters run kraftd, restart each one with the same value in {} or in the \
-         option below. The value begins with the id of the chosen voter:",
+         option below. Like --accept-lost-log, that choice also loses the metadata that only \
+         unresponsive controllers have. The value begins with the id of the chosen voter:",
         Choice::VARIABLE
     );
     let choices = split.choices().into_iter();

@@ -10,6 +10,7 @@ use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
 use kraftd_core::types::proof::{Damage, damage, prove};
 use kraftd_core::types::{NodeId, Uuid};
 
+use super::guards::Guard;
 use super::reorder::Reorder;
 use crate::facts::listed::PartitionName;
 use crate::facts::subject::Subject;
@@ -114,6 +115,8 @@ pub struct Case {
     /// The topic has had one since all replicas of this partition were last in sync.
     pub(super) follows_doubtful_election: bool,
     pub(super) reorder: Option<Reorder>,
+    /// All obstacles that a flag waives, whether the flag is given or not.
+    pub(super) guards: Vec<Guard>,
     pub outcome: Outcome,
 }
 
@@ -157,26 +160,84 @@ impl Case {
                 shrunk.is_none_or(|since| !since.is_exact || since.time <= time)
             }),
             reorder: None,
+            guards: Vec::new(),
             outcome: Outcome::Skipped(Obstacle::NoReplica),
         };
-        let arranged = case
-            .choose(subject, rules, found, options)
-            .and_then(|choice| {
-                case.choice = Some(choice);
-                case.check(is_new(rules.image, found, choice), choice, options)?;
-                arrange(rules, found, choice, options)
-            });
-        (case.outcome, case.reorder) = match arranged {
+
+        case.guards = case.find_guards(subject, found, options.broker);
+        case.decide(subject, found, options);
+        case
+    }
+
+    /// Finds the guards on the way to an election, by waiving one after the other. `broker` is the
+    /// value of `--broker`. Overwrites the decision.
+    fn find_guards(
+        &mut self,
+        subject: &Subject<'_>,
+        found: FoundPartition<'_>,
+        broker: Option<i32>,
+    ) -> Vec<Guard> {
+        let silent = self.replicas.iter().filter(|replica| replica.is_silent());
+        let mut guards = Vec::from_iter(silent.map(|replica| Guard::Unanswered(replica.broker)));
+        let mut options = Options {
+            allows_unanswered: true,
+            ..Options::default()
+        };
+
+        // Each round sets one more option, or is the last.
+        loop {
+            self.decide(subject, found, options);
+            let Outcome::Skipped(obstacle) = self.outcome else {
+                return guards;
+            };
+
+            match obstacle {
+                // No flag leads to an election.
+                Obstacle::NoReplica => return Vec::new(),
+                Obstacle::Unproven if broker.is_none() && !options.accepts_recommended => {
+                    guards.push(Guard::Unproven);
+                    options.accepts_recommended = true;
+                }
+                Obstacle::Undecided | Obstacle::Unproven if !guards.contains(&Guard::Undecided) => {
+                    guards.push(Guard::Undecided);
+                    options.broker = broker;
+                }
+                Obstacle::Empty(id) if !options.allows_empty => {
+                    guards.push(Guard::Empty(id));
+                    options.allows_empty = true;
+                }
+                Obstacle::Unregistered(_) if !options.drops_unregistered => {
+                    let replicas = found.state.replicas().iter();
+                    let unregistered =
+                        replicas.filter(|id| subject.image().broker(NodeId(**id)).is_none());
+                    guards.extend(unregistered.map(|id| Guard::Unregistered(*id)));
+                    options.drops_unregistered = true;
+                }
+                _ => return guards,
+            }
+        }
+    }
+
+    /// Sets the choice, the recommendation, the order and the outcome for these options.
+    fn decide(&mut self, subject: &Subject<'_>, found: FoundPartition<'_>, options: Options) {
+        let rules = Rules::new(subject.policy());
+        let chosen = self.choose(subject, rules, found, options);
+        self.choice = chosen.ok();
+
+        let arranged = chosen.and_then(|choice| {
+            self.check(is_new(rules.image, found, choice), choice, options)?;
+            arrange(rules, found, choice, options)
+        });
+        (self.outcome, self.reorder) = match arranged {
             Ok(reorder) => (Outcome::Planned, reorder),
             Err(Obstacle::Preferred(id)) if is_compared(subject, found) => {
                 (Outcome::Skipped(Obstacle::Comparing(id)), None)
             }
-            Err(Obstacle::Undecided) if case.recommended.is_some() => {
+            Err(Obstacle::Undecided) if self.recommended.is_some() => {
                 (Outcome::Skipped(Obstacle::Unproven), None)
             }
             Err(obstacle) => (Outcome::Skipped(obstacle), None),
         };
-        case
     }
 
     pub(super) fn log_of(&self, broker: i32) -> Option<&LogEnd> {

@@ -7,6 +7,7 @@
 //! best replica moves to the front of its list for the time of the election.
 
 mod case;
+mod guards;
 mod questions;
 mod recommend;
 mod reorder;

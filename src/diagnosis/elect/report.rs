@@ -71,7 +71,7 @@ impl Obstacle {
             ),
             Self::Empty(id) => format!(
                 "The replica on broker {id} is empty. Start a broker with another replica, or pass \
-                 --allow-empty to elect the empty replica and lose the messages."
+                 --allow-empty."
             ),
             Self::OnNewDisk(id) => format!(
                 "Broker {id} has the best log, but in a new directory, which may be an incomplete \
@@ -344,6 +344,8 @@ impl Case {
             })
         });
         let costs = self.costs();
+        let mut hints = self.hints(&costs);
+        hints.extend(self.guards.iter().map(|guard| guard.sentence()));
         json!({
             "partition": self.partition.to_string(),
             "replicas": Value::from_iter(replicas),
@@ -352,7 +354,7 @@ impl Case {
             "costs": Value::from_iter(costs.iter().map(Cost::json)),
             "longestInSync": self.longest_in_sync().map(|replica| replica.broker),
             "recommended": self.recommended,
-            "hints": self.hints(&costs),
+            "hints": hints,
             "unseen": Value::from_iter(self.unseen()),
             "outcome": self.outcome.key(),
             "problem": self.outcome.problem(),
@@ -427,8 +429,25 @@ impl Report {
             let problem = outcome.problem()?;
             Some(format!("{}: {problem}", examples(&names, names.len())))
         }));
+        lines.extend(self.guard_lines());
         lines.extend(self.list_lines());
         lines
+    }
+
+    /// A warning for each guard. It counts all partitions, also those that are not listed.
+    fn guard_lines(&self) -> Vec<String> {
+        let mut partitions = BTreeMap::<_, Vec<_>>::new();
+        for case in &self.cases {
+            for guard in &case.guards {
+                partitions.entry(*guard).or_default().push(&case.partition);
+            }
+        }
+
+        let lines = partitions.into_iter().map(|(guard, names)| {
+            let names = examples(&names, names.len());
+            format!("Warning for {names}: {}", guard.sentence())
+        });
+        lines.collect()
     }
 
     fn list_lines(&self) -> Vec<String> {

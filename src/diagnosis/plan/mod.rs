@@ -4,6 +4,7 @@
 //! second plan after the first is empty.
 
 mod placement;
+mod racks;
 mod space;
 mod spread;
 
@@ -173,6 +174,7 @@ impl<'a> Plan<'a> {
             failures: failures(&partitions, &placement, request.goal),
             warnings: [
                 warnings(image, request, &moves, &placement),
+                rack_warnings(image, request, &moves, &placement.nodes),
                 cautions(SafeguardPolicy::resolve(image, request.quorum), &moves),
                 lack_of_space(space, &loads, &moves),
             ]
@@ -359,14 +361,8 @@ fn nodes(
     });
     let nodes = Vec::from_iter(nodes);
 
-    // Its real rack may be that of another replica.
-    let usable = nodes.iter().filter(|it| it.is_usable).map(|it| it.id);
-    let without = Vec::from_iter(usable.filter(|id| rack(*id).is_none()));
-    if !without.is_empty() && racks.len() > 1 {
-        return Err(FailureKind::Invalid.with(format!(
-            "{} no rack, unlike the others. Set broker.rack, or pass --disable-rack-aware.",
-            brokers_have(&without)
-        )));
+    if !request.ignores_racks {
+        racks::check_known(image, &nodes)?;
     }
     Ok(nodes)
 }
@@ -382,7 +378,8 @@ const REASONS: [&str; 5] = [
     "cannot be reassigned while another broker with a replica is down or cordoned; start or \
      uncordon that broker, or drain it too",
     "cannot move all replicas: too few other brokers are usable",
-    "cannot move all replicas without using fewer racks; --disable-rack-aware allows that",
+    "cannot move all replicas without using fewer racks; --disable-rack-aware allows that for \
+     all partitions, so the failure of one rack can take more replicas offline",
 ];
 
 /// The position in [`REASONS`] of why a partition has not reached the goal.
@@ -502,20 +499,42 @@ fn warnings(
     all.into_iter().flatten().collect()
 }
 
-/// What the plan does against racks, demotions and the limit of replicas.
+/// What the plan does against racks.
+fn rack_warnings(
+    image: &Image,
+    request: Request<'_>,
+    moves: &[Move<'_>],
+    nodes: &[Node],
+) -> Vec<String> {
+    let mut narrower = Listed::default();
+    for planned in moves {
+        let old = planned.partition.state.replicas();
+        // Without the flag, only a lower replication factor can cost a rack.
+        let may_lose_rack = request.ignores_racks || planned.replicas.len() < old.len();
+        if may_lose_rack && racks::is_narrower(image, old, &planned.replicas) {
+            narrower.add(LISTED_MAX, planned.partition);
+        }
+    }
+
+    let effect = if request.ignores_racks {
+        "will use fewer racks with --disable-rack-aware, so the failure of one rack can take more \
+         replicas offline"
+    } else {
+        "will use fewer racks; plan again when all replicas are in sync"
+    };
+    let unknown = racks::warn_of_unknown(image, nodes);
+    sentence(&narrower, effect)
+        .into_iter()
+        .chain(unknown)
+        .collect()
+}
+
+/// What the plan does against demotions and the limit of replicas.
 fn cautions(policy: SafeguardPolicy<'_>, moves: &[Move<'_>]) -> Vec<String> {
     let image = policy.image;
-    let racks = |ids: &[i32]| {
-        let brokers = ids.iter().filter_map(|id| image.broker(NodeId(*id)));
-        BTreeSet::from_iter(brokers.map(|it| &it.rack)).len()
-    };
-    let (mut narrower, mut gains) = (Listed::default(), BTreeMap::<i32, usize>::new());
+    let mut gains = BTreeMap::<i32, usize>::new();
     for it in moves {
         let old = it.partition.state.replicas();
-        if it.replicas.len() < old.len() && racks(&it.replicas) < racks(old).min(it.replicas.len())
-        {
-            narrower.add(LISTED_MAX, it.partition);
-        }
         let added = it.replicas.iter().filter(|id| !old.contains(id));
         added.for_each(|id| *gains.entry(*id).or_default() += 1);
     }
@@ -530,10 +549,6 @@ fn cautions(policy: SafeguardPolicy<'_>, moves: &[Move<'_>]) -> Vec<String> {
         Vec::from_iter(gains.iter().filter(|it| *it.1 > limit).map(|it| *it.0))
     });
     let all = [
-        sentence(
-            &narrower,
-            "will use fewer racks; plan again when all replicas are in sync",
-        ),
         (!demoted.is_empty()).then(|| {
             let who = brokers_have(&demoted);
             format!("{who} been demoted, but the plan adds replicas there.")

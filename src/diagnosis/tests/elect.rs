@@ -422,6 +422,65 @@ fn obstacles_stop_every_write_and_flags_lift_only_their_own() {
 }
 
 #[test]
+fn report_warns_of_every_guard_with_and_without_its_flag() {
+    let unregister: Event = |it| {
+        it.add(UnregisterBrokerRecord {
+            broker_id: 1,
+            ..Default::default()
+        })
+    };
+    let unanswered = |id| format!("without knowing the log of the running broker {id}.");
+    let empty = "--allow-empty elects the empty replica on broker 2.".to_owned();
+    let dropped = "removes the replica of the unregistered broker 1,".to_owned();
+    let undecided = "--broker elects a replica that is not provably the best.".to_owned();
+    let starting: Event = |it| it.register(1, '-', 29);
+    let only_starting: Event = |it| {
+        it.register(1, '-', 29);
+        it.change_broker(3, 1, 0);
+    };
+
+    // In each row, the outcome names only the first guard.
+    let rows: [(Event, _, _, _); 4] = [
+        (|_| (), [0; 4], [-3; 4], [unanswered(2), unanswered(3)]),
+        (only_starting, [0; 4], [0; 4], [unanswered(1), empty]),
+        (unregister, [0; 4], [0, -1, 9, 0], [unanswered(2), dropped]),
+        (
+            starting,
+            [0, 0, 4, 0],
+            [0, 5, 9, 0],
+            [unanswered(1), undecided],
+        ),
+    ];
+    let with_flags = Options {
+        accepts_recommended: false,
+        broker: Some(3),
+        ..ALL_FLAGS
+    };
+    for (event, starts, ends, expected) in rows {
+        let mut scene = Scene {
+            starts,
+            ends,
+            ..Scene::new()
+        };
+        event(&mut scene.cluster);
+
+        for (options, is_done) in [(Options::default(), false), (with_flags, true)] {
+            scene.options = options;
+            let report = scene.run().unwrap();
+            let mut warnings = report.lines(false);
+            warnings.retain(|line| line.starts_with("Warning for t-0: "));
+            let json = String::from_utf8(report.json().line()).unwrap();
+
+            assert_eq!(report.is_done(), is_done, "{warnings:?}");
+            assert_eq!(warnings.len(), expected.len(), "{warnings:?}");
+            for (warning, words) in warnings.iter().zip(&expected) {
+                assert!(warning.contains(words) && json.contains(words), "{warning}");
+            }
+        }
+    }
+}
+
+#[test]
 fn changes_during_a_run_are_respected() {
     use Outcome::*;
     let returns: Event = |it| {

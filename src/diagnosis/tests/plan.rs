@@ -194,7 +194,8 @@ fn each_obstacle_has_its_sentence() {
              down or cordoned; start or uncordon that broker, or drain it too.",
             "1 partition (full-0) cannot move all replicas: too few other brokers are usable.",
             "1 partition (spread-0) cannot move all replicas without using fewer racks; \
-             --disable-rack-aware allows that.",
+             --disable-rack-aware allows that for all partitions, so the failure of one rack can \
+             take more replicas offline.",
             "1 partition (single-0) will reject acks=all until a new replica is in sync.",
             "Broker 5 has no part in the plan: down, cordoned or not registered.",
             "3 partitions cannot change: offline, being reassigned, or with a broker that is down \
@@ -214,6 +215,9 @@ fn each_obstacle_has_its_sentence() {
         Vec::from_iter(drain.moves.iter().map(|it| &it.replicas[..])),
         [[1, 2, 4]]
     );
+    let narrower = "1 partition (spread-0) will use fewer racks with --disable-rack-aware";
+    let mut warnings = drain.warnings.iter();
+    assert!(warnings.any(|warning| warning.starts_with(narrower)));
     let error = Plan::new(&cluster.image, request(Goal::Drain(&[9]))).err();
     assert_eq!(
         error.unwrap().text,
@@ -299,10 +303,12 @@ fn missing_rack_is_refused_and_an_unknown_minimum_is_named() {
         quorum: &NO_QUORUM,
     };
     let error = Plan::new(&cluster.image, request(Goal::Balance, false)).err();
-    assert!(error.unwrap().text.starts_with("Broker 3 has no rack"));
+    let refusal = error.unwrap().text;
+    assert!(refusal.starts_with("Broker 3 has no rack") && refusal.contains("fewer racks"));
     assert!(Plan::new(&cluster.image, request(Goal::Drain(&[3]), false)).is_ok());
     let balance = Plan::new(&cluster.image, request(Goal::Balance, true)).unwrap();
     assert!(balance.warnings[0].ends_with("--min-isr."));
+    assert!(balance.warnings[1].starts_with("Broker 3 has no rack"));
 }
 
 /// The sum of the squares of each topic's replicas on each broker.

@@ -106,6 +106,7 @@ fn message_in_flight_does_not_outweigh_later_writes() {
         "broker 2 stayed in sync longest.\n",
         "probably never acknowledged with acks=all",
         "The old logs of broker 3 are unknown",
+        "Warning for t-0: --accept-recommended elects",
     ] {
         expect(&cluster, &in_flight(), Some(2), words);
     }

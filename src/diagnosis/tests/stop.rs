@@ -110,6 +110,21 @@ fn outcome_depends_on_replicas_isr_and_minimum() {
 }
 
 #[test]
+fn each_unavoidable_outage_is_named_with_and_without_the_flag() {
+    let mut cluster = cluster("abc");
+    cluster.topic("t", &[&[1]]);
+    let ids = [1, 11, 12];
+
+    for (question, answer) in [(question(&ids), "no"), (accepting(&ids), "yes")] {
+        let json = cluster.json(question);
+        assert_eq!(json["answer"], answer);
+        for words in ["The quorum would have no leader", "would go offline: t-0"] {
+            assert!(json["text"].to_string().contains(words), "{json}");
+        }
+    }
+}
+
+#[test]
 fn leader_without_a_successor_does_not_change() {
     let mut cluster = cluster("abc");
     cluster.topic("t", &[&[1]]);

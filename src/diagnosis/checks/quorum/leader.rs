@@ -26,7 +26,8 @@ pub(super) fn two_histories(quorum: &Quorum<'_>) -> Option<Finding> {
             "Node {frozen} is still waiting for a choice between conflicting metadata logs."
         );
         let advice = "The quorum has continued without it. Restart it with the --keep-history of \
-                      the other voters, or stop it and move its __cluster_metadata-0 away.";
+                      the other voters, or stop it and move its __cluster_metadata-0 away. The \
+                      metadata that only this node has is then lost.";
         finding(Check::TwoHistories, what, advice)
     } else {
         histories::finding(split, |id| {
