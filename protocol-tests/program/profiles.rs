@@ -112,6 +112,14 @@ fn mistake_is_refused_by_file_line_and_key_without_a_secret() {
             "line 4: the value of client.id contains another property",
         ),
         (
+            "ssl.key.passwordhunter2".to_owned(),
+            "line 4: this line is not a property",
+        ),
+        (
+            "kraftd.ignore=few-voters,\\\nhunter2".to_owned(),
+            "line 4: kraftd.ignore has an invalid rule",
+        ),
+        (
             "kraftd.ignor=few-voters".to_owned(),
             "line 4: kraftd.ignor is unknown",
         ),
@@ -162,6 +170,7 @@ fn show_hides_secrets_and_delete_spares_other_files() {
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n",
         JAAS,
         " username=a password=hunter2;\nbasic.auth.user.info=a:hunter2\nhunter2.2024",
+        "\nmy.passwordhunter2=a\nclient.id=a\\\nhunter2",
     ];
     fs::write(home.path().join("login"), login.concat()).unwrap();
     command(

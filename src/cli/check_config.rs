@@ -234,6 +234,42 @@ mod tests {
     }
 
     #[test]
+    fn json_has_the_line_of_a_name_that_may_be_a_secret() {
+        let (code, text) = check("ssl.key.passwordhush\n", false, true);
+        let document: serde_json::Value = serde_json::from_str(&text).unwrap();
+        assert_eq!(code, FINE);
+        assert_eq!(document["findings"][0]["severity"], "warning");
+        assert_eq!(document["findings"][0]["key"], "line 7");
+        assert!(!text.contains("hush"), "{text}");
+    }
+
+    /// Keystores and JAAS entries are checked after the properties.
+    #[test]
+    fn findings_of_tls_and_sasl_repeat_no_joined_value() {
+        let secured = "listener.security.protocol.map=CONTROLLER:SASL_SSL\n\
+            sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.controller.protocol=PLAIN\n";
+        for property in [
+            "ssl.keystore.location=/missing",
+            "ssl.truststore.location=/missing",
+            "ssl.keystore.type=PEM",
+            "ssl.enabled.protocols=TLSv1.3",
+            "ssl.principal.mapping.rules=DEFAULT",
+            "sasl.enabled.mechanisms=PLAIN",
+            "sasl.mechanism.controller.protocol=PLAIN",
+            "controller.listener.names=CONTROLLER",
+            "kraftd.broker.client.config=/missing",
+            "listener.name.controller.plain.sasl.jaas.config=a.Module required;",
+            "listener.name.controller.plain.sasl.jaas.config=",
+        ] {
+            for next_line in ["my.token=hush", "hush"] {
+                let more = format!("{secured}{property}\\\n{next_line}\n");
+                let (_, text) = check(&more, false, false);
+                assert!(!text.to_lowercase().contains("hush"), "{more}{text}");
+            }
+        }
+    }
+
+    #[test]
     fn values_that_kafka_ships_pass_when_strict() {
         let shipped = "listeners=CONTROLLER://:9093\nnum.io.threads=8\n\
             advertised.listeners=CONTROLLER://localhost:9093\n\

@@ -2,9 +2,7 @@
 
 use std::path::Path;
 
-use kraftd_core::types::OneLine;
-
-use crate::observer::metadata::tree::distance;
+use kraftd_core::types::{OneLine, edit_distance};
 
 /// Words that a Kafka operator may try, and what does that job. A tool of Kafka is listed without
 /// `kafka-` and `.sh`.
@@ -128,7 +126,7 @@ fn nearest_command<'a>(word: &str, all: &'a clap::Command) -> Option<&'a str> {
         let is_swapped =
             name.len() == word.len() && word.chars().all(|letter| name.contains(letter));
         let is_other = !name.starts_with(&word) && !is_swapped;
-        Some((distance(name, &word, 2)?, is_other, name))
+        Some((edit_distance(name, &word, 2)?, is_other, name))
     });
     near.min().map(|(_, _, name)| name)
 }

@@ -264,7 +264,9 @@ pub fn settings_in(file: Option<&Path>) -> anyhow::Result<Settings> {
 
 /// What the rules of the controller read of a configuration.
 pub(super) fn settings(config: &Config, cluster_id: &str) -> Settings {
+    // `DescribeConfigs` lists the names of unknown configs, too.
     let originals = config.originals.iter();
+    let originals = originals.filter(|(key, _)| !config.redaction.hides_name(key));
     let texts = originals.map(|(key, value)| (key.clone(), value.0.clone()));
     Settings {
         node_id: config.node_id,
@@ -361,5 +363,29 @@ pub(super) fn log_start(config: &Config, opened: &Opened, parts: &Parts) {
             "Removed a torn tail of {} bytes (an incomplete write) from the log",
             recovered.torn_bytes
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn describe_configs_gets_no_name_that_may_contain_a_secret() {
+        let texts = [
+            ("process.roles", "controller"),
+            ("node.id", "1"),
+            ("controller.listener.names", "CONTROLLER"),
+            ("listeners", "CONTROLLER://localhost:9093"),
+            ("controller.quorum.bootstrap.servers", "localhost:9093"),
+            ("my.plugin.url", "a"),
+            ("ssl.key.passwordhush", ""),
+        ];
+        let texts = texts.map(|(key, value)| (key.to_owned(), value.to_owned()));
+        let config = config::of_texts(texts.into()).unwrap().config;
+
+        let described = settings(&config, "cluster").static_configs;
+        assert!(described.contains_key("my.plugin.url"));
+        assert!(!described.contains_key("ssl.key.passwordhush"));
     }
 }

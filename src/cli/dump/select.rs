@@ -6,10 +6,9 @@ use std::str::FromStr;
 use anyhow::{anyhow, bail};
 use kraftd_core::image::configs;
 use kraftd_core::records::{Record, control};
-use kraftd_core::types::{Offset, Uuid, ids};
+use kraftd_core::types::{Offset, Uuid, edit_distance, ids};
 
 use super::read::Read;
-use crate::observer::metadata::tree::distance;
 
 /// `A..B`, both inclusive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,7 +78,7 @@ impl FromStr for Type {
 
         let is_near = |name: &&str| {
             let name = plain(name);
-            distance(&name, &wanted, 2).is_some()
+            edit_distance(&name, &wanted, 2).is_some()
                 || (wanted.len() > 2 && (name.contains(&wanted) || wanted.contains(&name)))
         };
         let near = Vec::from_iter(names().filter(is_near));

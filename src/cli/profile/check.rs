@@ -4,12 +4,12 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
+use kraftd_core::types::edit_distance;
 use kraftd_diagnosis::acceptance::{self, Acceptance};
 use kraftd_shell::config::client::{BootstrapAddresses, ClientConfigError, PeerKind};
 use kraftd_shell::config::{self, Finding, InvalidConfig, Line, PropertyOrigin, keys};
 use regex::Regex;
 
-use crate::observer::metadata::tree::distance;
 use crate::runtime::{Client, ClientConfig, ClientOptions};
 
 /// The kind of node that a file is for.
@@ -63,6 +63,9 @@ const USUAL: [&str; 7] = [
     "ssl.truststore.location",
     "ssl.keystore.type",
 ];
+
+const NO_PROPERTY: &str = "this line is not a property; write it as name=value, or if it continues \
+    a value, end the previous line with \\";
 
 /// A value with a further key after it.
 static JOINED: LazyLock<Regex> =
@@ -209,14 +212,11 @@ fn mistake(line: &Line, role: Role) -> Option<String> {
         OF_CLIENTS.contains(&key) || USUAL.contains(&key) || keys::find_prefixed(key).is_some();
     let is_key = key.contains('.') && key.chars().all(is_letter);
     let mut usual = OF_CLIENTS.iter().chain(&USUAL);
-    let near = usual.find(|name| name.contains('.') && distance(name, key, 3).is_some());
+    let near = usual.find(|name| name.contains('.') && edit_distance(name, key, 3).is_some());
     let (path, is_path) = (line.value.trim(), key.ends_with("store.location"));
-    Some(match near {
+    let message = match near {
         // Such a line can be a part of a password or of a private key.
-        _ if !is_known && !is_key => {
-            "this line is not a property; if it continues a value, end the previous line with \\"
-                .to_owned()
-        }
+        _ if !is_known && !is_key => NO_PROPERTY.to_owned(),
         _ if is_public(key) && JOINED.is_match(&line.value) => {
             format!(
                 "the value of {key} contains another property; put each property on its own line, \
@@ -233,7 +233,15 @@ fn mistake(line: &Line, role: Role) -> Option<String> {
                 role.key
             )
         }
-        _ if key == acceptance::KEY => line.value.parse::<Acceptance>().err()?.to_string(),
+        _ if key == acceptance::KEY => {
+            let error = line.value.parse::<Acceptance>().err()?;
+            // The error quotes the value, which a stray backslash may have joined with a secret.
+            if line.joined_at.is_some() {
+                format!("{key} has an invalid rule in this line or in those that continue it")
+            } else {
+                error.to_string()
+            }
+        }
         _ if key == "process.roles" => {
             format!(
                 "{key} belongs in a server.properties; a connection profile needs a client \
@@ -244,5 +252,12 @@ fn mistake(line: &Line, role: Role) -> Option<String> {
             format!("{key} is relative; write an absolute path, which works from any directory")
         }
         _ => return None,
+    };
+
+    // The messages above name the key.
+    Some(if line.has_public_name {
+        message
+    } else {
+        NO_PROPERTY.to_owned()
     })
 }

@@ -176,12 +176,14 @@ fn show(profiles: &Profiles, name: Option<String>) -> anyhow::Result<ExitCode> {
     for side in profile.controllers.iter().chain(&profile.brokers) {
         text += &format!("# {}\n", side.file.display());
         for line in config::read_lines(&side.file)? {
-            let is_public = super::check::is_public(&line.key);
-            // A word alone on a line can be the password of the line before.
-            if !is_public && line.value.trim_matches('=').is_empty() {
-                text += &format!("# line {} has no value\n", line.number);
+            if !line.has_public_name {
+                text += &format!(
+                    "# line {} is hidden: it may contain a secret\n",
+                    line.number
+                );
                 continue;
             }
+            let is_public = super::check::is_public(&line.key) && line.joined_at.is_none();
             let value = if is_public { &line.value } else { "[hidden]" };
             text += &(one_line(&format!("{}={value}", line.key)) + "\n");
         }

@@ -4,6 +4,7 @@ mod address;
 mod broker;
 pub mod cleanup;
 pub mod conflict;
+mod edit_distance;
 pub(crate) mod error_code;
 pub mod features;
 pub mod format;
@@ -28,6 +29,7 @@ pub(crate) mod topic_name;
 
 pub use self::address::HostPort;
 pub use broker::{BrokerNote, Diagnosis, Illness, Note, NoteKind, PortState};
+pub use edit_distance::edit_distance;
 pub use error_code::{ApiError, ErrorCode};
 pub use features::MetadataVersion;
 pub use ids::{BrokerEpoch, Epoch, NodeId, Offset, OffsetAndEpoch, PartitionId, ReplicaKey};

@@ -17,7 +17,7 @@ use std::fmt;
 
 use kraftd_core::image::{ConfigMap, Image, QuotaValues, TopicRef, ZkMigration};
 use kraftd_core::types::features::METADATA_VERSION;
-use kraftd_core::types::{NodeId, PartitionId, counted, ids};
+use kraftd_core::types::{NodeId, PartitionId, counted, edit_distance, ids};
 
 use super::Provenance;
 use super::leaf::Leaf;
@@ -513,7 +513,7 @@ impl<'w> Nearest<'w> {
         let distance = if contained {
             Some(1)
         } else {
-            distance(&self.lower, &lower, limit)
+            edit_distance(&self.lower, &lower, limit)
         };
         if let Some(distance) = distance {
             let at = self.found.partition_point(|(known, _)| *known <= distance);
@@ -525,28 +525,4 @@ impl<'w> Nearest<'w> {
     fn names(self) -> Vec<String> {
         self.found.into_iter().map(|(_, name)| name).collect()
     }
-}
-
-/// The edit distance of two texts (inserted, deleted and replaced characters); `None` if it exceeds
-/// `limit`.
-#[must_use]
-pub fn distance(a: &str, b: &str, limit: usize) -> Option<usize> {
-    let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
-    if a.len().abs_diff(b.len()) > limit {
-        return None;
-    }
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, left) in a.iter().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, right) in b.iter().enumerate() {
-            let changed = diagonal + usize::from(left != right);
-            diagonal = row[j + 1];
-            row[j + 1] = changed.min(diagonal + 1).min(row[j] + 1);
-        }
-        if row.iter().all(|distance| *distance > limit) {
-            return None;
-        }
-    }
-    row.last().copied().filter(|distance| *distance <= limit)
 }

@@ -53,6 +53,7 @@ pub(super) fn spawn(own: &Client, given: Option<Entrance>, live: &Arc<Live>) {
     let file = value(BROKER_CLIENT_CONFIG);
     let (client, mut findings) = file.map(broker_client).unwrap_or_default();
     own.config.provided.hide(&mut findings);
+    own.config.redaction.apply(&mut findings);
     findings.iter().for_each(|it| tracing::warn!("{it}"));
     if file.is_some() && client.is_none() {
         return tracing::warn!("Sick brokers may go unnoticed: {BROKER_CLIENT_CONFIG} is invalid");

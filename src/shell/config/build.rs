@@ -9,6 +9,7 @@ use kraftd_core::types::NodeId;
 
 use super::listeners::ParsedEndpoint;
 use super::model::{Config, Endpoint, Listener, MetadataLog, Quorum, Secret, Snapshots, Sockets};
+use super::redaction::Redaction;
 use super::review::Facts;
 use super::values::Values;
 use super::voters::WILDCARD;
@@ -50,6 +51,7 @@ pub(crate) fn config(values: &Values, facts: Facts) -> Config {
             .collect(),
         roles: facts.roles,
         provided: values.provided(),
+        redaction: Redaction::default(),
         jaas_file: None,
         exporter: None,
     }

@@ -48,6 +48,9 @@ pub enum FindingKind {
     Jvm,
 }
 
+/// What a message shows in the place of a secret.
+pub(super) const HIDDEN: &str = "[hidden]";
+
 /// The rule of a warning about an unknown key.
 pub(super) const UNREAD: &str = "unknown config, which kraftd ignores";
 
@@ -63,7 +66,7 @@ pub struct Finding {
     pub severity: Severity,
     pub kind: FindingKind,
     /// The key, as written in the file (with its listener prefix) and [`quote`]d; the file's path
-    /// where the text itself is malformed.
+    /// where the text itself is malformed; `line 7` where the key may contain a secret.
     pub key: String,
     /// Where the property is set; `None` if it is not. Checks leave it empty, and
     /// [`PropertyOrigins::locate`] fills it in.
@@ -163,7 +166,7 @@ impl std::error::Error for InvalidConfig {}
 /// misspelled passwords or secrets of a plugin.
 pub(crate) fn shown_value(key: &str, written: &str) -> Option<String> {
     match keys::find_prefixed(key) {
-        Some(key) if key.kind == Kind::Password => Some("[hidden]".to_owned()),
+        Some(key) if key.kind == Kind::Password => Some(HIDDEN.to_owned()),
         None if keys::range_key(key).is_none() => None,
         _ => Some(written.to_owned()),
     }

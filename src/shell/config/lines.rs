@@ -2,7 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use kraftd_core::types::quote;
+
+use super::finding::HIDDEN;
 use super::properties::{self, Charset, Malformed, ReadError};
+use super::secret_names;
 
 /// One setting as it is written.
 #[derive(Clone)]
@@ -11,6 +15,52 @@ pub struct Line {
     pub number: usize,
     pub key: String,
     pub value: String,
+    /// False if the key may be a secret or contain one, as after a missing `=`.
+    pub has_public_name: bool,
+    /// The position in the value at which the text of continued lines begins. No message shows
+    /// such a value: after a stray backslash, that text is the next property.
+    pub joined_at: Option<usize>,
+}
+
+impl Line {
+    /// A property that is not from a file.
+    pub(super) fn unnumbered(key: String, value: String) -> Self {
+        Self {
+            number: 0,
+            has_public_name: secret_names::is_public(&key, &value, None),
+            key,
+            value,
+            joined_at: None,
+        }
+    }
+
+    /// The key for a message, or the number of the line in its place.
+    pub(super) fn shown_name(&self) -> String {
+        if self.has_public_name {
+            quote(&self.key)
+        } else if self.number == 0 {
+            HIDDEN.to_owned()
+        } else {
+            format!("line {}", self.number)
+        }
+    }
+}
+
+/// Parses a `server.properties` or a client config, with duplicates.
+pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Line>, Malformed> {
+    let mut lines = Vec::<Line>::new();
+    for property in properties::parse_lines(bytes, Charset::Latin1)? {
+        let previous = lines.last().map(|line| (&*line.key, &*line.value));
+        let has_public_name = secret_names::is_public(&property.key, &property.value, previous);
+        lines.push(Line {
+            number: property.line,
+            key: property.key,
+            value: property.value,
+            has_public_name,
+            joined_at: property.joined_at,
+        });
+    }
+    Ok(lines)
 }
 
 /// Why the lines of a properties file are unknown.
@@ -41,16 +91,11 @@ pub(super) fn bytes_and_lines(path: &Path) -> Result<(Vec<u8>, Vec<Line>), FileE
         path: path.to_path_buf(),
         cause,
     })?;
-    let lines = properties::parse_lines(&bytes, Charset::Latin1);
-    let lines = lines.map_err(|cause| FileError::Malformed {
+    let lines = parse(&bytes).map_err(|cause| FileError::Malformed {
         path: path.to_path_buf(),
         cause,
     })?;
-
-    let lines = lines
-        .into_iter()
-        .map(|(number, key, value)| Line { number, key, value });
-    Ok((bytes, lines.collect()))
+    Ok((bytes, lines))
 }
 
 /// With duplicates.

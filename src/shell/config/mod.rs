@@ -7,7 +7,8 @@
 //!
 //! Steps: `source` reads the properties with their origins, `providers` replaces `${...}`,
 //! `values` reads each key by the table in [`keys`], `checks` and the files beside it compare
-//! several keys, `build` fills the [`Config`]. [`client`] has the config of a client.
+//! several keys, `build` fills the [`Config`], `redaction` removes the secrets of broken lines
+//! from the findings. [`client`] has the config of a client.
 
 pub mod access;
 mod authorizer;
@@ -35,9 +36,11 @@ mod prefixes;
 mod properties;
 mod provided;
 pub mod providers;
+mod redaction;
 pub(crate) mod report;
 mod review;
 mod scope;
+mod secret_names;
 mod slips;
 mod source;
 mod unknown;
@@ -63,6 +66,7 @@ pub use origin::{Override, PropertyOrigin, PropertyOrigins};
 pub use properties::{Malformed, ReadError, SyntaxError, read_text, unescape};
 pub use provided::Provided;
 use providers::Environment;
+pub use redaction::Redaction;
 pub use review::Purpose;
 pub use scope::Scope;
 pub use slips::DIRECTORY_KEYS;
@@ -87,19 +91,21 @@ pub struct Reviewed {
     /// In the order of the checks.
     pub findings: Vec<Finding>,
     origins: PropertyOrigins,
+    redaction: Redaction,
 }
 
 impl Reviewed {
-    fn refused(finding: Finding, origins: PropertyOrigins) -> Self {
+    fn refused(finding: Finding, origins: PropertyOrigins, redaction: Redaction) -> Self {
         Self {
             config: None,
             findings: vec![finding],
             origins,
+            redaction,
         }
     }
 
     /// Drops the findings that only follow from a failed provider, and gives the others their
-    /// origins.
+    /// origins. Only now are they free of the secrets of broken lines.
     ///
     /// # Errors
     ///
@@ -110,6 +116,7 @@ impl Reviewed {
             unresolved::drop_consequences(&mut findings, config);
         }
         self.origins.locate(&mut findings);
+        self.redaction.apply(&mut findings);
 
         let is_refused = findings.iter().any(Finding::refuses);
         let (Some(config), false) = (self.config, is_refused) else {
@@ -152,7 +159,9 @@ pub fn load_for(
 pub fn review(purpose: Purpose, path: &Path, overrides: &[Override]) -> Reviewed {
     let mut source = match Source::read(Some(path), overrides) {
         Ok(source) => source,
-        Err(finding) => return Reviewed::refused(finding, PropertyOrigins::default()),
+        Err(finding) => {
+            return Reviewed::refused(finding, PropertyOrigins::default(), Redaction::default());
+        }
     };
     let broken_line = source.broken_line.take();
     let mut reviewed = review_source(purpose, source, Environment::of_process());
@@ -183,6 +192,7 @@ pub fn read_texts(
     let mut findings = providers::resolve(&mut source.pairs, Environment::of_process());
     if findings.iter().any(Finding::refuses) {
         source.origins.locate(&mut findings);
+        source.redaction.apply(&mut findings);
         return Err(findings);
     }
 
@@ -232,16 +242,18 @@ fn assemble(
 
 fn review_source(purpose: Purpose, mut source: Source, environment: Environment<'_>) -> Reviewed {
     let origins = std::mem::take(&mut source.origins);
+    let redaction = std::mem::take(&mut source.redaction);
+    let joined_secrets = std::mem::take(&mut source.joined_secrets);
     let (values, mut findings) = read_values(source, environment);
     if let (Purpose::Start, Some(finding)) = (purpose, checks::broker_file(&values)) {
         // Other findings would hide that this is the wrong file.
-        return Reviewed::refused(finding, origins);
+        return Reviewed::refused(finding, origins, redaction);
     }
 
     let mut unused_names = values.review_names(&mut findings);
     let mut facts = review::Review::run(purpose, &values, &mut findings);
     unused_names.append(&mut facts.unused);
-    findings.extend(unused::note(unused_names));
+    findings.extend(unused::note(unused_names, &redaction));
 
     let is_java = jvm::command_line().is_some();
     let exporter = exporter::find(&values, jvm::options(), is_java, &mut findings);
@@ -254,7 +266,11 @@ fn review_source(purpose: Purpose, mut source: Source, environment: Environment<
         }
     }
 
+    // These refuse `format`, too, which would create a directory with an unintended name.
+    findings.splice(..0, joined_secrets);
+
     let config = Config {
+        redaction: redaction.clone(),
         jaas_file: jaas::File::read(jvm::options()),
         exporter,
         ..build::config(&values, facts)
@@ -263,6 +279,7 @@ fn review_source(purpose: Purpose, mut source: Source, environment: Environment<
         config: Some(config),
         findings,
         origins,
+        redaction,
     }
 }
 

@@ -11,6 +11,7 @@ use kraftd_core::types::NodeId;
 pub use kraftd_core::types::SecurityProtocol;
 
 use super::provided::Provided;
+use super::redaction::Redaction;
 
 /// A valid configuration. The comment of each field names its key.
 #[derive(Clone, Debug, PartialEq)]
@@ -58,6 +59,8 @@ pub struct Config {
     pub originals: BTreeMap<String, Secret>,
     /// The settings whose values come from providers.
     pub provided: Provided,
+    /// The names and values in `originals` that no message may show.
+    pub redaction: Redaction,
     /// The file of `java.security.auth.login.config`.
     pub jaas_file: Option<super::jaas::File>,
     /// Where Java would serve metrics, unless `kraftd.http.listener` is set.

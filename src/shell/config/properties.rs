@@ -120,17 +120,26 @@ pub fn unescape(text: &str) -> Result<String, SyntaxError> {
     Ok(pairs.into_iter().map(|(_, value)| value).collect())
 }
 
-/// Parses the pairs, with duplicates.
-pub(crate) fn parse(bytes: &[u8], charset: Charset) -> Result<Vec<(String, String)>, Malformed> {
-    let lines = parse_lines(bytes, charset)?.into_iter();
-    Ok(lines.map(|(_, key, value)| (key, value)).collect())
+/// A property with its place in the file.
+pub(super) struct Property {
+    /// The number of its first line, from 1.
+    pub(super) line: usize,
+    pub(super) key: String,
+    pub(super) value: String,
+    /// The position in the value at which the text of continued lines begins, if it has any.
+    pub(super) joined_at: Option<usize>,
 }
 
-/// The same, each with the number of its first line.
-pub(super) fn parse_lines(
-    bytes: &[u8],
-    charset: Charset,
-) -> Result<Vec<(usize, String, String)>, Malformed> {
+/// Parses the pairs, with duplicates.
+pub(crate) fn parse(bytes: &[u8], charset: Charset) -> Result<Vec<(String, String)>, Malformed> {
+    let properties = parse_lines(bytes, charset)?.into_iter();
+    Ok(Vec::from_iter(
+        properties.map(|property| (property.key, property.value)),
+    ))
+}
+
+/// The same, each with its place.
+pub(super) fn parse_lines(bytes: &[u8], charset: Charset) -> Result<Vec<Property>, Malformed> {
     let bytes = unmarked(bytes).map_err(|what| Malformed { line: None, what })?;
     let text = match charset {
         Charset::Latin1 => bytes.iter().map(|&byte| char::from(byte)).collect(),
@@ -141,7 +150,25 @@ pub(super) fn parse_lines(
             },
         })?,
     };
-    let text = without_comments(&text);
+    let mut properties = parse_text(&text)?;
+
+    // The library does not say where it has joined lines, so a first line is parsed again, alone.
+    let text = text.replace("\r\n", "\n");
+    let lines = Vec::from_iter(text.split(['\n', '\r']));
+    for property in &mut properties {
+        let first_line = lines.get(property.line.saturating_sub(1));
+        let Some(first_line) = first_line.filter(|line| line.ends_with('\\')) else {
+            continue;
+        };
+        let alone = parse_text(first_line).unwrap_or_default();
+        let length = alone.first().map_or(0, |start| start.value.len());
+        property.joined_at = (length < property.value.len()).then_some(length);
+    }
+    Ok(properties)
+}
+
+fn parse_text(text: &str) -> Result<Vec<Property>, Malformed> {
+    let text = without_comments(text);
     let lines = PropertiesIter::new_with_encoding(text.as_bytes(), encoding_rs::UTF_8);
     let mut pairs = Vec::new();
     for line in lines {
@@ -151,7 +178,12 @@ pub(super) fn parse_lines(
         })?;
         let number = line.line_number();
         if let LineContent::KVPair(key, value) = line.consume_content() {
-            pairs.push((number, key, value));
+            pairs.push(Property {
+                line: number,
+                key,
+                value,
+                joined_at: None,
+            });
         }
     }
     Ok(pairs)

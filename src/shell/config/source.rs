@@ -1,21 +1,30 @@
 //! The properties of a file and its overrides as they are written, each with its origin.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::finding::{Finding, FindingKind, Severity};
+use kraftd_core::keys::{self, Reader};
+use kraftd_core::types::quote;
+
+use super::finding::{Finding, FindingKind, HIDDEN, Severity};
+use super::lines::{self, Line};
 use super::origin::{Override, PropertyOrigin, PropertyOrigins};
 use super::pairs::{self, Pairs};
-use super::properties::{self, Charset};
+use super::redaction::Redaction;
+use super::{properties, secret_names, unknown};
 
 /// The input of all checks.
 #[derive(Default)]
 pub(super) struct Source {
     pub(super) pairs: Pairs,
     pub(super) origins: PropertyOrigins,
+    pub(super) redaction: Redaction,
     /// The keys that the file sets to different values.
     pub(super) duplicates: Vec<String>,
     /// The warning about a line that does not continue as it seems to.
     pub(super) broken_line: Option<Finding>,
+    /// The findings about values that include a property with a secret.
+    pub(super) joined_secrets: Vec<Finding>,
 }
 
 impl Source {
@@ -24,28 +33,55 @@ impl Source {
     pub(super) fn read(path: Option<&Path>, overrides: &[Override]) -> Result<Self, Finding> {
         let mut source = Self::default();
         let file = path.map(|path| source.read_file(path)).transpose()?;
-
-        let mut replacements = Vec::new();
-        for Override { key, value, origin } in overrides {
-            source.origins.set(key, origin.clone());
-            replacements.push((key.clone(), value.clone()));
-        }
-        (source.pairs, source.duplicates) = pairs::merge(file.unwrap_or_default(), replacements);
+        source.merge(file.unwrap_or_default(), overrides);
         Ok(source)
     }
 
     /// Properties in memory, which have no origin.
     pub(super) fn of_pairs(file: Vec<(String, String)>, overrides: &[String]) -> Self {
-        let (pairs, duplicates) = pairs::merge(file, properties::overrides(overrides));
-        Self {
-            pairs,
-            duplicates,
-            ..Self::default()
-        }
+        let lines = file
+            .into_iter()
+            .map(|(key, value)| Line::unnumbered(key, value));
+        Self::of_lines(lines.collect(), overrides)
     }
 
-    /// Records the origins, and returns the keys and values in the order of the file.
-    fn read_file(&mut self, path: &Path) -> Result<Vec<(String, String)>, Finding> {
+    /// The same for properties that were read from files.
+    pub(super) fn of_lines(lines: Vec<Line>, overrides: &[String]) -> Self {
+        let mut source = Self::default();
+        source.merge(lines, &Override::parse(overrides, None));
+        source
+    }
+
+    fn merge(&mut self, lines: Vec<Line>, overrides: &[Override]) {
+        // Only the value that wins has a finding.
+        let mut joined_secrets = BTreeMap::new();
+
+        let mut file = Vec::new();
+        for mut line in lines {
+            joined_secrets.insert(line.key.clone(), cut_joined_secret(&mut line));
+            self.redaction.add_line(&line);
+            file.push((line.key, line.value));
+        }
+
+        let mut replacements = Vec::new();
+        for Override { key, value, origin } in overrides {
+            joined_secrets.remove(key);
+            // The name of an environment variable is no secret, and its origin shows it.
+            if matches!(origin, Some(PropertyOrigin::Variable(_))) {
+                self.redaction.forget_value(key);
+            } else {
+                self.redaction.add_override(key, value);
+            }
+            self.origins.set(key, origin.clone());
+            replacements.push((key.clone(), value.clone()));
+        }
+
+        (self.pairs, self.duplicates) = pairs::merge(file, replacements);
+        self.joined_secrets = joined_secrets.into_values().flatten().collect();
+    }
+
+    /// Records the origins, and returns the properties in the order of the file.
+    fn read_file(&mut self, path: &Path) -> Result<Vec<Line>, Finding> {
         let origin = |line| PropertyOrigin::File {
             path: path.to_path_buf(),
             line,
@@ -70,7 +106,7 @@ impl Source {
 
         let bytes = properties::read(path)
             .map_err(|error| refuse(None, format!("the configuration cannot be read: {error}")))?;
-        let lines = properties::parse_lines(&bytes, Charset::Latin1)
+        let lines = lines::parse(&bytes)
             .map_err(|malformed| refuse(malformed.line, malformed.to_string()))?;
         self.broken_line = properties::broken_continuation(&bytes).map(|line| {
             let rule = format!("line {line} has a space after its \\, so the value ends there");
@@ -79,11 +115,40 @@ impl Source {
             finding(Severity::Warning, Some(line), rule, fix)
         });
 
-        let mut pairs = Vec::new();
-        for (line, key, value) in lines {
-            self.origins.set(&key, Some(origin(Some(line))));
-            pairs.push((key, value));
+        for line in &lines {
+            self.origins.set(&line.key, Some(origin(Some(line.number))));
         }
-        Ok(pairs)
+        Ok(lines)
     }
+}
+
+/// Ends a value before a secret property that a stray backslash has joined to it.
+///
+/// Such a value can be valid, as a path is. To hide it in findings would not suffice: log lines,
+/// HTTP pages and `DescribeConfigs` show the values that are in use.
+fn cut_joined_secret(line: &mut Line) -> Option<Finding> {
+    // A JAAS entry has options such as `ssl.truststore.password`, and is never shown.
+    if line.joined_at.is_none() || !secret_names::has_public_value(&line.key) {
+        return None;
+    }
+    let secret_start = secret_names::find_secret_property(&line.value)?;
+    line.value.truncate(secret_start);
+
+    // The rest is not the value that Java reads, so kraftd must not run with it.
+    let reader = keys::find(&line.key).map(|key| key.reader);
+    let is_unused = matches!(reader, Some(Reader::Brokers | Reader::Java));
+    let severity = if is_unused || unknown::is_removed(&line.key) {
+        Severity::Warning
+    } else {
+        Severity::Unsupported
+    };
+    Some(Finding {
+        severity,
+        kind: FindingKind::Value,
+        key: quote(&line.key),
+        origin: None,
+        value: Some(HIDDEN.to_owned()),
+        rule: "includes the next property, a secret, because a \\ continues its line".to_owned(),
+        fix: "remove the \\ at the end of the value".to_owned(),
+    })
 }

@@ -57,6 +57,14 @@ pub(super) fn is_of_plugin(name: &str) -> bool {
     OF_PLUGINS.iter().any(|prefix| name.starts_with(prefix))
 }
 
+/// Whether Kafka 3.9 has a config of this name, and 4.0 has removed it.
+pub(super) fn is_removed(name: &str) -> bool {
+    let names = REMOVED.iter().map(|(removed, _)| *removed);
+    names
+        .chain(OF_KAFKA_3.split(' '))
+        .any(|removed| removed == name)
+}
+
 /// What a name means that is not a key.
 pub(super) fn usage(name: &str) -> Usage {
     // The operator chooses a part of the names for config providers and for ranges of policies.
@@ -69,7 +77,7 @@ pub(super) fn usage(name: &str) -> Usage {
     if let Some((_, fix)) = REMOVED.iter().find(|(removed, _)| *removed == name) {
         return Usage::Problem(Warning, "was removed in Kafka 4.0", fix);
     }
-    if is_of_plugin(name) || OF_KAFKA_3.split(' ').any(|former| former == name) {
+    if is_of_plugin(name) || is_removed(name) {
         return Usage::Unused;
     }
     if name.starts_with("kraftd.") {

@@ -2,10 +2,10 @@
 //! same configs, so these make one note and no warning.
 
 use kraftd_core::keys::{self, Key, LISTENER_PREFIX, Reader, Value};
-use kraftd_core::types::quote;
 
 use super::finding::{Finding, FindingKind, Severity};
 use super::pairs::Pairs;
+use super::redaction::Redaction;
 use super::unknown;
 
 /// The most names in the note.
@@ -50,13 +50,18 @@ pub(super) fn is_only_for_brokers(name: &str, pairs: &Pairs) -> bool {
 }
 
 /// The note about the configs of these names. It shows no value, since plugins have secrets.
-pub(super) fn note(mut names: Vec<String>) -> Option<Finding> {
+pub(super) fn note(mut names: Vec<String>, redaction: &Redaction) -> Option<Finding> {
     if names.is_empty() {
         return None;
     }
     names.sort();
 
-    let shown = Vec::from_iter(names.iter().take(SHOWN_MAX).map(|name| quote(name)));
+    let shown = Vec::from_iter(
+        names
+            .iter()
+            .take(SHOWN_MAX)
+            .map(|name| redaction.shown_name(name)),
+    );
     let mut key = shown.join(", ");
     if names.len() > SHOWN_MAX {
         key += &format!(" and {} more", names.len() - SHOWN_MAX);

@@ -9,6 +9,7 @@ use kraftd_core::types::quote;
 use super::finding::{Finding, FindingKind, Severity, Usage, shown_value};
 use super::pairs::Pairs;
 use super::provided::Provided;
+use super::secret_names::PEM_MARK;
 use super::{unknown, unused};
 
 /// The keys without a default that a file must set, and how.
@@ -99,7 +100,7 @@ impl Values {
             findings.push(Finding {
                 severity: Severity::Warning,
                 kind: FindingKind::Value,
-                key: "-----BEGIN".to_owned(),
+                key: PEM_MARK.to_owned(),
                 origin: None,
                 value: None,
                 rule: "the lines of a multi-line PEM value are read as separate properties"

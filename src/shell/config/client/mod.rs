@@ -12,7 +12,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use kraftd_common::{Failure, FailureKind};
-use kraftd_core::types::quote;
 
 pub use self::connection::BootstrapAddresses;
 pub use self::names::{ClientNames, ConfigPlace};
@@ -27,6 +26,7 @@ use super::origin::{Override, PropertyOrigin, PropertyOrigins};
 use super::pairs::{Entry, Pairs};
 use super::provided::Provided;
 use super::providers::{self, Environment};
+use super::redaction::Redaction;
 use super::review::{CONTROLLER_NAMES, Facts, Review};
 pub use super::scope::PeerKind;
 use super::scope::{CONTROLLER_MECHANISM, ClientRole, Scope};
@@ -72,7 +72,7 @@ pub enum ClientConfigError {
     OnlyBrokers,
     #[error("no broker is known: pass --bootstrap-server with an address")]
     NoBroker,
-    #[error("--override {} has no effect on an observer: remove it", quote(.key))]
+    #[error("--override {key} has no effect on an observer: remove it")]
     UselessOverride { key: String },
     #[error("is a node's server.properties, not a client config")]
     FileOfNode,
@@ -110,6 +110,7 @@ pub struct ClientConfig {
 struct Resolved {
     pairs: Pairs,
     origins: PropertyOrigins,
+    redaction: Redaction,
 }
 
 impl Resolved {
@@ -117,15 +118,24 @@ impl Resolved {
         let refuse = |findings| ClientConfigError::Invalid(InvalidConfig(findings));
         let source = Source::read(file, overrides).map_err(|finding| refuse(vec![finding]))?;
         let Source {
-            mut pairs, origins, ..
+            mut pairs,
+            origins,
+            redaction,
+            joined_secrets: mut findings,
+            ..
         } = source;
 
-        let mut findings = providers::resolve(&mut pairs, Environment::of_process());
+        findings.extend(providers::resolve(&mut pairs, Environment::of_process()));
         if findings.iter().any(Finding::refuses) {
             origins.locate(&mut findings);
+            redaction.apply(&mut findings);
             return Err(refuse(findings));
         }
-        Ok(Self { pairs, origins })
+        Ok(Self {
+            pairs,
+            origins,
+            redaction,
+        })
     }
 
     /// `--http` wins over the file, and the file over the default.
@@ -184,7 +194,7 @@ impl ClientConfig {
         let prefix = prefix_of(&listener);
         let mut keys = overrides.iter().map(|property| property.key.trim());
         if let Some(key) = keys.find(|key| !properties::may_override(key, &prefix, is_of_node)) {
-            let key = key.to_owned();
+            let key = resolved.redaction.shown_name(key);
             return Err(ClientConfigError::UselessOverride { key });
         }
 
@@ -229,7 +239,11 @@ impl ClientConfig {
 
     /// `listener` selects the properties with a prefix. Log lines about certificates show it.
     fn build(
-        Resolved { pairs, origins }: Resolved,
+        Resolved {
+            pairs,
+            origins,
+            redaction,
+        }: Resolved,
         servers: Result<Vec<HostPort>, Finding>,
         listener: String,
         peers: PeerKind,
@@ -247,10 +261,11 @@ impl ClientConfig {
             api_timeout = timeout(API_TIMEOUT);
             request_timeout =
                 timeout(REQUEST_TIMEOUT).map(|limit| limit.min(api_timeout.unwrap_or(limit)));
-            ignored = properties::ignored(&pairs, &prefix);
+            ignored = properties::ignored(&pairs, &prefix, &redaction);
         }
 
         let mut replica = read_shared(&pairs, &listener, &mut refusals);
+        replica.redaction = redaction;
         replica.quorum.bootstrap_servers.clone_from(&servers);
         if let Some(timeout) = request_timeout {
             replica.quorum.request_timeout_ms = timeout.as_millis().try_into().unwrap_or(u32::MAX);
@@ -295,6 +310,7 @@ impl ClientConfig {
         super::unresolved::drop_consequences(&mut findings, &self.replica);
         self.replica.provided.hide(&mut findings);
         self.origins.locate(&mut findings);
+        self.replica.redaction.apply(&mut findings);
 
         if findings.iter().any(Finding::refuses) {
             return Err(ClientConfigError::Invalid(InvalidConfig(findings)));

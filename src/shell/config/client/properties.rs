@@ -2,9 +2,9 @@
 //! can be that of a running node.
 
 use kraftd_core::keys;
-use kraftd_core::types::quote;
 
 use crate::config::pairs::Pairs;
+use crate::config::redaction::Redaction;
 use crate::config::review::{CONTROLLER_NAMES, PROTOCOL_MAP};
 use crate::config::scope::CLIENT_MECHANISM;
 
@@ -64,8 +64,8 @@ pub(super) fn may_override(key: &str, prefix: &str, is_of_node: bool) -> bool {
     is_shared(key, prefix) || SELECTORS.contains(&key) || is_timeout
 }
 
-/// The properties of a client's file that have no effect.
-pub(super) fn ignored(pairs: &Pairs, prefix: &str) -> Vec<String> {
+/// The properties of a client's file that have no effect, as a message may name them.
+pub(super) fn ignored(pairs: &Pairs, prefix: &str, redaction: &Redaction) -> Vec<String> {
     let applies = |key: &str| {
         let is_known = keys::find_prefixed(key).is_some() || key == CLIENT_MECHANISM;
         (is_shared(key, prefix) && is_known && !key.starts_with("socket."))
@@ -73,15 +73,13 @@ pub(super) fn ignored(pairs: &Pairs, prefix: &str) -> Vec<String> {
             || [REQUEST_TIMEOUT, API_TIMEOUT, BOOTSTRAP_SERVERS].contains(&key)
             || key.starts_with("config.providers")
     };
-    // Anything else may be a line of a broken password or private key.
-    let is_key = |key: &str| {
-        let is_valid = |letter: char| letter.is_ascii_lowercase() || letter == '.';
-        key == "retries" || (key.contains('.') && key.chars().all(is_valid))
-    };
 
-    let set = pairs.iter().filter(|(_, entry)| !entry.text.is_empty());
-    let ignored = set.filter(|(key, _)| is_key(key) && !applies(key));
-    ignored.map(|(key, _)| quote(key)).collect()
+    // An empty value asks for nothing, but a wrapped password has none either.
+    let set = pairs
+        .iter()
+        .filter(|(key, entry)| !entry.text.is_empty() || redaction.hides_name(key));
+    let ignored = set.filter(|(key, _)| !applies(key));
+    ignored.map(|(key, _)| redaction.shown_name(key)).collect()
 }
 
 /// The entries of a list, without the empty ones.

@@ -8,7 +8,8 @@ use super::error::MoveError;
 use super::file::NodeFile;
 use super::names::{HTTP, LISTENERS};
 use crate::config::providers::Environment;
-use crate::config::{Config, Finding, FindingKind, Purpose, Severity, assemble};
+use crate::config::source::Source;
+use crate::config::{Config, Finding, FindingKind, Purpose, Severity, review_source};
 
 /// What this machine can say about a file without errors.
 pub enum Checked {
@@ -23,8 +24,8 @@ pub enum Checked {
 pub fn check(derived: &Derived<'_>) -> Result<Checked, Vec<Finding>> {
     let file = &derived.file;
     let load = |purpose, file: &NodeFile| {
-        let pairs = Vec::from_iter(file.texts());
-        let loaded = assemble(purpose, pairs, &[], Environment::of_process());
+        let source = Source::of_lines(file.settings().cloned().collect(), &[]);
+        let loaded = review_source(purpose, source, Environment::of_process()).finish();
         loaded.map_err(|findings| Vec::from_iter(findings.into_iter().filter(Finding::refuses)))
     };
     let (purpose, known) = match file.is_broker() {
@@ -65,7 +66,7 @@ fn missing_files(derived: &Derived<'_>) -> Vec<Finding> {
     let paths = keys.filter_map(|key| Some((key, file.get(key)?)));
     let missing =
         paths.filter(|(key, path)| base.get(key) != Some(path) && !Path::new(path).exists());
-    Vec::from_iter(missing.map(|(key, path)| Finding {
+    let mut findings = Vec::from_iter(missing.map(|(key, path)| Finding {
         severity: Severity::Error,
         kind: FindingKind::Tls,
         origin: None,
@@ -74,7 +75,11 @@ fn missing_files(derived: &Derived<'_>) -> Vec<Finding> {
         rule:
             "is a path from the controller's config, and does not exist on this machine".to_owned(),
         fix: "copy it to the broker's machine".to_owned(),
-    }))
+    }));
+
+    let source = Source::of_lines(file.settings().cloned().collect(), &[]);
+    source.redaction.apply(&mut findings);
+    findings
 }
 
 /// Two nodes on one machine must share no directory and no port.

@@ -11,10 +11,11 @@ use super::error::MoveError;
 use super::names::{
     ADVERTISED, AUTO_JOIN, CONTROLLER_NAMES, EARLY, LISTENERS, ROLES, SERVERS, VOTERS,
 };
-use crate::config::finding::shown_value;
+use crate::config::finding::{HIDDEN, shown_value};
 use crate::config::lines::{Line, bytes_and_lines};
 use crate::config::model::HostPort;
 use crate::config::properties::MARK;
+use crate::config::secret_names::{continues_secret_name, find_secret_property};
 use crate::config::{read_texts, voters};
 
 /// The lines of one setting, or one other line.
@@ -100,7 +101,7 @@ impl NodeFile {
         Vec::from_iter(self.parts.iter().flat_map(|part| &part.bytes).copied())
     }
 
-    fn settings(&self) -> impl DoubleEndedIterator<Item = &Line> {
+    pub(super) fn settings(&self) -> impl DoubleEndedIterator<Item = &Line> {
         self.parts.iter().flat_map(|part| &part.setting)
     }
 
@@ -122,10 +123,28 @@ impl NodeFile {
 
     /// The setting for a message, without a secret.
     pub(super) fn shown(&self, key: &str) -> String {
-        match self.get(key).map(|value| shown_value(key, value)) {
-            Some(value) => format!("{key}={}", value.as_deref().unwrap_or("[hidden]")),
-            None => format!("no {key}"),
-        }
+        let Some(line) = self.settings().rfind(|line| line.key == key) else {
+            // The key is from the file of another node, whose line is not known here.
+            let name = if continues_secret_name(key) {
+                HIDDEN
+            } else {
+                key
+            };
+            return format!("no {name}");
+        };
+
+        // A derived value can have the text of a joined one.
+        let is_joined = line.joined_at.is_some() || find_secret_property(&line.value).is_some();
+        let value = if is_joined {
+            None
+        } else {
+            shown_value(key, trim(&line.value))
+        };
+        format!(
+            "{}={}",
+            line.shown_name(),
+            value.as_deref().unwrap_or(HIDDEN)
+        )
     }
 
     /// Whether it has a password that `old` lacks.
@@ -137,12 +156,15 @@ impl NodeFile {
     }
 
     /// The keys of `old` that this file lacks or changes, apart from those that every move changes.
-    pub fn reverts<'a>(&self, old: &'a Self) -> Vec<&'a str> {
+    pub fn reverts(&self, old: &Self) -> Vec<String> {
         let usual = [
             ROLES, LISTENERS, ADVERTISED, EARLY, VOTERS, SERVERS, AUTO_JOIN,
         ];
-        let keys = old.keys().filter(|key| !usual.contains(key));
-        Vec::from_iter(keys.filter(|key| self.get(key) != old.get(key)))
+        let lines = old
+            .settings()
+            .filter(|line| !usual.contains(&line.key.as_str()));
+        let reverted = lines.filter(|line| self.get(&line.key) != old.get(&line.key));
+        Vec::from_iter(reverted.map(Line::shown_name))
     }
 
     /// The value, or else the default of the key.
@@ -167,13 +189,8 @@ impl NodeFile {
 
     pub(super) fn set(&mut self, key: &str, value: &str) {
         let bytes = format!("{}={}\n", escape(key, "=: #!"), escape(value, "")).into_bytes();
-        let (key, value) = (key.to_owned(), value.to_owned());
-        let setting = Some(Line {
-            number: 0,
-            key: key.clone(),
-            value,
-        });
-        self.put(&key, Part { setting, bytes });
+        let setting = Some(Line::unnumbered(key.to_owned(), value.to_owned()));
+        self.put(key, Part { setting, bytes });
     }
 
     /// An empty list removes the key.

@@ -219,7 +219,7 @@ fn lines_of_a_private_key_are_not_shown() {
         line,
         "hush==",
         "-----END PRIVATE KEY-----",
-        "no.such.key",
+        "no.such.key=1",
     ]);
     let text = texts(&warnings.unwrap().warnings);
     assert!(!text.contains("hush"), "{text}");

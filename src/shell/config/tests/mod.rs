@@ -1,5 +1,6 @@
 //! Whole files: kraftd's decision compared with Java's, and the texts of findings.
 
+mod broken_lines;
 mod load;
 mod prefixes;
 mod providers;

@@ -1,0 +1,128 @@
+//! Decides whether a message may show the name of a property.
+//!
+//! Every line of a properties file is a property. So a password becomes a name if an editor wraps
+//! it onto its own line, and a part of a name if the `=` before it is missing.
+
+use kraftd_core::keys::{self, Kind, LISTENER_PREFIX};
+use kraftd_core::types::edit_distance;
+
+use super::unknown;
+
+/// The configs of clients that kraftd knows, and that a server does not have.
+const OF_CLIENTS: [&str; 7] = [
+    "acks",
+    "bootstrap.controllers",
+    "bootstrap.servers",
+    "default.api.timeout.ms",
+    "retries",
+    "sasl.mechanism",
+    "security.protocol",
+];
+
+/// The last words in the names of secret configs, also in those of plugins.
+const SECRET_WORDS: [&str; 3] = ["passphrase", "password", "secret"];
+
+/// The start of a PEM text, which a finding has as its key.
+pub(super) const PEM_MARK: &str = "-----BEGIN";
+
+/// The most edits in a misspelt name. A short name may have only one for each four characters.
+const EDITS_MAX: usize = 3;
+
+/// Whether the name of this property cannot be a secret or a part of one. `previous` is the name
+/// and the value of the property before it.
+pub(super) fn is_public(name: &str, value: &str, previous: Option<(&str, &str)>) -> bool {
+    if is_known(name) || name == PEM_MARK {
+        return true;
+    }
+    // This comes first: `ssl.key.passwordabc` is dotted, and three edits from a known name.
+    if continues_secret_name(name) {
+        return false;
+    }
+
+    // A token or a passphrase can have dots, too. Unlike a config, it stands alone on its line,
+    // or where the value of the previous property is missing.
+    let has_value = !value.trim().trim_matches('=').is_empty();
+    let is_expected_secret =
+        previous.is_some_and(|(name, value)| is_secret(name) && value.trim().is_empty());
+    (is_dotted(name) && has_value && !is_expected_secret) || is_misspelt(name)
+}
+
+/// The same for the argument of `--override`. Nothing wraps it, and it has no line number by which
+/// a user could find it, so only a missing `=` hides its name.
+pub(super) fn is_public_override(name: &str, value: &str) -> bool {
+    is_public(name, value, None) || (!value.is_empty() && !continues_secret_name(name))
+}
+
+/// Whether Kafka or kraftd has a config of this name, or had one in Kafka 3.9.
+fn is_known(name: &str) -> bool {
+    keys::find_prefixed(name).is_some()
+        || keys::range_key(name).is_some()
+        || OF_CLIENTS.contains(&name)
+        || unknown::is_removed(name)
+}
+
+/// Whether messages show the value of this config. That of an unknown one may be a secret.
+pub(super) fn has_public_value(name: &str) -> bool {
+    (is_known(name) || name.starts_with("config.providers")) && !is_secret(name)
+}
+
+/// Whether the value of this config is a secret.
+fn is_secret(name: &str) -> bool {
+    let mut endings = secret_configs().chain(SECRET_WORDS);
+    endings.any(|ending| name.ends_with(ending))
+}
+
+/// The position in `value` at which a property with a secret begins.
+pub(super) fn find_secret_property(value: &str) -> Option<usize> {
+    let mentions = secret_configs().flat_map(|name| value.match_indices(name));
+    let properties =
+        mentions.filter(|(at, name)| value[at + name.len()..].trim_start().starts_with('='));
+    properties.map(|(at, _)| at).min()
+}
+
+fn secret_configs() -> impl Iterator<Item = &'static str> {
+    let secrets = keys::all().filter(|key| key.kind == Kind::Password);
+    secrets.map(|key| key.name)
+}
+
+/// Whether further characters follow the name of a secret config.
+pub(super) fn continues_secret_name(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    let continues = |text: &str, part: &str| {
+        text.split_once(part)
+            .is_some_and(|(_, rest)| !rest.is_empty())
+    };
+    let last_word = name.rsplit('.').next().unwrap_or_default();
+
+    secret_configs().any(|config| continues(&name, config))
+        || SECRET_WORDS.iter().any(|word| continues(last_word, word))
+}
+
+/// Whether it has the form of a config name: words in lower case, with dots between them.
+fn is_dotted(name: &str) -> bool {
+    let is_word = |word: &str| {
+        let is_valid = |letter| matches!(letter, 'a'..='z' | '0'..='9' | '-' | '_');
+        word.starts_with(|first: char| first.is_ascii_lowercase()) && word.chars().all(is_valid)
+    };
+    name.contains('.') && name.split('.').all(is_word)
+}
+
+/// Whether it is within a few edits of a known name, with or without the prefix of a listener.
+fn is_misspelt(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    let Some(rest) = name.strip_prefix(LISTENER_PREFIX) else {
+        return is_near_known(&name);
+    };
+    // The name of the listener comes first, and that of a SASL mechanism can follow.
+    let mut dots = rest.match_indices('.').take(2);
+    dots.any(|(at, _)| is_near_known(&rest[at + 1..]))
+}
+
+fn is_near_known(name: &str) -> bool {
+    let known = keys::all().map(|key| key.name).chain(OF_CLIENTS);
+    let mut of_similar_length = known.filter(|known| known.len().abs_diff(name.len()) <= EDITS_MAX);
+    of_similar_length.any(|known| {
+        let limit = EDITS_MAX.min(known.len() / 4);
+        edit_distance(known, name, limit).is_some()
+    })
+}
