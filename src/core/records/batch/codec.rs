@@ -154,7 +154,11 @@ impl Output {
             if rest.is_empty() {
                 return Ok(());
             }
-            let window = zstd_window(rest);
+            // The decoder buffers its window, or else the announced content.
+            if zstd_window(rest).is_some_and(|bytes| bytes > ZSTD_WINDOW_BYTES_MAX) {
+                return Err(BatchFault::Inflated(self.codec));
+            }
+
             let mut decoder = FrameDecoder::new();
             match decoder.init(&mut rest) {
                 Ok(()) => {}
@@ -165,11 +169,12 @@ impl Output {
                     rest = rest.get(length as usize..).ok_or_else(|| self.bad())?;
                     continue;
                 }
+                Err(FrameDecoderError::WindowSizeTooBig { .. }) => {
+                    return Err(BatchFault::Inflated(self.codec));
+                }
                 Err(_) => return Err(self.bad()),
             }
-            // The decoder buffers its window or the announced content.
-            let is_wide = window.is_some_and(|bytes| bytes > ZSTD_WINDOW_BYTES_MAX);
-            if is_wide || decoder.content_size() > self.remaining() as u64 {
+            if decoder.content_size() > self.remaining() as u64 {
                 return Err(BatchFault::Inflated(self.codec));
             }
             self.zstd_frame(&mut decoder, &mut rest)?;
@@ -182,15 +187,18 @@ impl Output {
         decoder: &mut FrameDecoder,
         rest: &mut &[u8],
     ) -> Result<(), BatchFault> {
+        // One block at a time: the decoder rejects a block as soon as it exceeds 128 KiB.
         loop {
             let ended = decoder
                 .decode_blocks(&mut *rest, BlockDecodingStrategy::UptoBlocks(1))
                 .map_err(|_| self.bad())?;
-            let more = decoder.collect().unwrap_or_default();
-            if more.len() > self.remaining() {
+
+            // At the end of the frame this is the whole window, so check before it is copied.
+            if decoder.can_collect() > self.remaining() {
                 return Err(BatchFault::Inflated(self.codec));
             }
-            self.bytes.extend_from_slice(&more);
+            let collected = decoder.collect_to_writer(&mut self.bytes);
+            collected.map_err(|_| self.bad())?;
             if ended {
                 return Ok(());
             }

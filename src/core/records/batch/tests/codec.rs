@@ -168,6 +168,48 @@ fn decompressed_size_is_limited() {
     assert_eq!(values(&compressed(4, 1, &single)), fault);
 }
 
+/// The length of the shortest match with the code 52 (RFC 8878, section 3.1.1.3.2.1.1).
+const MATCH_BYTES: usize = 65_539;
+
+/// A frame with the byte 7, and one compressed block whose `count` sequences each repeat that byte
+/// [`MATCH_BYTES`] times.
+fn zstd_of_sequences(count: u16) -> Vec<u8> {
+    let no_literals = [0];
+    let count_field = if count < 128 {
+        vec![count as u8]
+    } else {
+        (0x8000 | count).to_be_bytes().to_vec()
+    };
+    // Each table has one symbol: literal length 0, offset code 2 and match length code 52.
+    let tables = [0b0101_0100, 0, 2, 52];
+
+    // A sequence has 2 extra bits for its offset and 16 for its length. A set bit ends the stream.
+    let bit_count = 18 * usize::from(count);
+    let mut bits = vec![0; bit_count / 8];
+    bits.push(1 << (bit_count % 8));
+
+    let block = [&no_literals[..], &count_field, &tables, &bits].concat();
+    let last_and_compressed = 0b101;
+    let block_header = (((block.len() as u32) << 3) | last_and_compressed).to_le_bytes();
+    // A window of 128 KiB, and a raw block of one byte.
+    let start = hex("28 b5 2f fd 00 38  08 00 00 07");
+    [&start[..], &block_header[..3], &block].concat()
+}
+
+/// RUSTSEC-2026-0344. A decoder that inflates the whole block first accepts the smaller frame, and
+/// finds the larger one `Inflated` only after it has taken the memory.
+#[test]
+fn zstd_block_is_rejected_as_soon_as_it_exceeds_128_kib() {
+    let decompress = |count| Codec::Zstd.decompress(Bytes::from(zstd_of_sequences(count)));
+    assert_eq!(decompress(1).unwrap(), vec![7; 1 + MATCH_BYTES]);
+
+    let above_batch_limit = (BATCH_BYTES_LIMIT / MATCH_BYTES + 1) as u16;
+    for count in [2, above_batch_limit] {
+        let size = decompress(count).map(|bytes| bytes.len());
+        assert_eq!(size, Err(BatchFault::Codec(Codec::Zstd)), "{count}");
+    }
+}
+
 #[test]
 fn record_larger_than_its_batch_is_rejected() {
     let value = vec![7; 10_000];
