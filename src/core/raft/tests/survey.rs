@@ -141,6 +141,21 @@ fn silent_voter_voids_the_survey_unless_an_option_leaves_a_majority() {
 }
 
 #[test]
+fn offer_of_an_option_names_each_guard_that_it_waives() {
+    let refusal = |words| {
+        let blocker = round(words).derive_evidence(key(1), NONE).unwrap_err();
+        blocker.to_string()
+    };
+
+    let both_guards = refusal("L0 S12 -");
+    for words in ["no response from", "fewer than half", "--accept-lost-log"] {
+        assert!(both_guards.contains(words), "{both_guards}");
+    }
+    let only_silence = refusal("V10 S12 -");
+    assert!(!only_silence.contains("fewer than half"), "{only_silence}");
+}
+
+#[test]
 fn sound_majority_voids_the_survey() {
     check(&[
         ("C20 S10 S10", &["HealthyMajority"]),

@@ -105,6 +105,8 @@ pub(in crate::raft) enum RecoveryBlocker {
         option: Option<&'static str>,
         /// The value of [`RecoveryOptions::accepted_log`] that has the same effect as the option.
         accepted_log: Option<LogPosition>,
+        /// Too few logs are known to be left. The option would waive that guard, too.
+        lacks_majority_of_logs: bool,
     },
     /// A majority has lost records. With the value of [`RecoveryOptions::accepted_log`] that
     /// accepts this.
@@ -249,6 +251,7 @@ impl QueryRound {
                 names: Vec::from_iter(silent.into_values()).join(", "),
                 option: has_majority_responded.then_some(option),
                 accepted_log,
+                lacks_majority_of_logs: has_majority_lost_records,
             });
         }
         if !is_loss_accepted {
@@ -408,8 +411,17 @@ impl fmt::Display for RecoveryBlocker {
                 names,
                 option,
                 accepted_log,
+                lacks_majority_of_logs,
             } => {
-                write!(f, "no response from {names}. Start all controllers")?;
+                write!(f, "no response from {names}")?;
+                if *lacks_majority_of_logs {
+                    f.write_str(
+                        ", and fewer than half of the voters are known to have their log, so \
+                         committed metadata can be missing from the logs that respond",
+                    )?;
+                }
+
+                f.write_str(". Start all controllers")?;
                 match option {
                     Some(option) => write!(
                         f,
