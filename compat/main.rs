@@ -1,23 +1,24 @@
-// kraftd with real Kafka processes. Each scenario starts what it needs and stops it.
-//
-// `COMPAT=full` selects the long form, with further rows in the tables of many tests.
-// `COMPAT_CONTROLLER=java` runs the scenarios with Java's controller instead of kraftd, which
-// tests the scenarios themselves.
-//
-// This file is the program of CI. The four programs beside it include it, so its comments cannot
-// be documentation. Each test names its program with an attribute of `protocol-tests/runs/`.
+//! kraftd with real Kafka processes. Each module is a suite of `make scenes`, and each scene starts
+//! what it needs and stops it.
+//!
+//! Plain `cargo test --test compat` would run all scenes and benchmarks at once. `make scenes`
+//! selects them, and gives each suite its settings. docs/testing.md explains the variables.
 
 mod agreement;
 mod brokers;
+mod chaos;
 mod commands;
 mod differential;
+mod drills;
 mod files;
 mod harness;
 mod memory;
 mod mistakes;
+mod outages;
 mod platforms;
+mod power_cuts;
 mod quorum;
 mod secure;
-mod sick;
 mod slips;
 mod twins;
+mod watched;

@@ -127,18 +127,18 @@ if [ "$what" = all ] || [ "$what" = secure ]; then
 fi
 
 if [ "$what" = all ] || [ "$what" = log-ends ]; then
-  COMPAT=full LOG_ENDS=record cargo test --test compat-long -- log_ends::files
+  COMPAT=full LOG_ENDS=record cargo test --test compat -- log_ends::files
 fi
 
 if [ "$what" = all ] || [ "$what" = diverged ]; then
   for version in 3.9.2 4.4.0; do
-    DESCRIPTIONS=record KAFKA=$version cargo test --test compat-promises --test compat-suites -- diverged::
+    DESCRIPTIONS=record KAFKA=$version cargo test --test compat -- diverged::
   done
 fi
 
 if [ "$what" = all ] || [ "$what" = mistakes ]; then
-  MISTAKES=record make quorum-twins KAFKA=4.4.0
-  MISTAKES=record make quorum-twins KAFKA=3.9.2
+  MISTAKES=record make scenes S=mistakes GROUP=suite KAFKA=4.4.0
+  MISTAKES=record make scenes S=mistakes GROUP=suite KAFKA=3.9.2
 fi
 
 if [ "$what" = all ] || [ "$what" = tls ]; then

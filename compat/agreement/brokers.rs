@@ -97,7 +97,7 @@ fn brokers_agree_with_kraftd_after_a_restart() {
     expect_agreement(ROUND);
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 fn brokers_agree_with_kraftd_and_keep_all_messages() {
     expect_agreement(number("COUNT", REQUESTS));
 }
@@ -109,7 +109,7 @@ fn expect_agreement(requests: u64) {
 }
 
 /// Shows that the judge can fail, and that kraftd's further records are still needed.
-#[runs::in_own_target]
+#[runs::with_suite]
 fn brokers_inherit_settings_under_java() {
     let (found, _) = play(Kind::Java(release()), number("COUNT", REQUESTS));
     assert!(found.iter().any(|one| one.subject == Subject::TopicSetting));

@@ -57,7 +57,7 @@ fn until_found(cluster: &Compared, topics: &[&str]) {
     });
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 fn guide_finds_and_removes_an_inherited_setting() {
     let mut cluster = Compared::launch(&[Kind::Java(release())], &[BROKER]);
     let mut java = cluster.controller();
@@ -103,7 +103,7 @@ fn guide_finds_and_removes_an_inherited_setting() {
 }
 
 /// KAFKA-20890
-#[runs::in_own_target]
+#[runs::with_suite]
 fn step_back_restores_the_cluster_wide_settings() {
     let mut cluster = Compared::launch(&[Kind::under_test()], &[BROKER]);
     let (threads, (other, _)) = ("num.replica.fetchers", BROKER_KEYS[0]);
@@ -123,7 +123,7 @@ fn step_back_restores_the_cluster_wide_settings() {
     set(&mut cluster, threads, "2");
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 fn restart_reports_the_disk_of_a_replica_that_java_has_added() {
     let both = [12, BROKER];
     let mut cluster = Compared::launch(&[Kind::Java(release())], &both);
@@ -144,7 +144,7 @@ fn restart_reports_the_disk_of_a_replica_that_java_has_added() {
     });
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 fn change_of_min_isr_keeps_an_offline_partition_offline() {
     for kind in [Kind::Java(release()), Kind::Kraftd] {
         let (mut cluster, topic) = (

@@ -96,7 +96,7 @@ fn inherited_configs_go_without_erasing_a_message() {
     assert_eq!(older.lost, 0);
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 fn broker_with_a_longer_default_keeps_its_messages_between_the_commands() {
     const OTHER: i32 = 12;
     let mut cluster = Compared::launch(&[Kind::Java(release())], &[BROKER, OTHER]);
@@ -125,7 +125,7 @@ fn broker_with_a_longer_default_keeps_its_messages_between_the_commands() {
     await_cure(&cluster, DIVERGED);
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 fn one_command_ends_the_refusal_of_two_numbers_of_threads() {
     let mut cluster = Compared::launch(&[Kind::under_test()], &[BROKER]);
     assert!(cluster.controller().create("orders", &[BROKER], &[]));
@@ -171,7 +171,7 @@ fn has_snapshot_after(cluster: &Compared, offset: i64) -> bool {
     })
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 fn second_removal_ends_configs_that_a_snapshot_has_brought_back() {
     // With eligible leader replicas, the cluster always keeps one dynamic config.
     let format = ["--release-version", "3.9"];

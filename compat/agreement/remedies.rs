@@ -50,7 +50,7 @@ pub(super) fn follow(cluster: &Cluster, check: &str) {
     await_cure(cluster, check);
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 fn status_finds_and_removes_a_size_limit_without_its_zeros() {
     let mut cluster = Compared::launch(&[Kind::under_test()], &[BROKER]);
     assert!(
@@ -69,7 +69,7 @@ fn status_finds_and_removes_a_size_limit_without_its_zeros() {
     Messages::default().write(&cluster, "orders");
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 fn advice_before_an_upgrade_keeps_the_broker_running_and_its_minimum() {
     let mut cluster = Builder::quorum(Voters::Static, &[Kind::Kraftd])
         .brokers(OLDEST, &[BROKER])

@@ -131,7 +131,7 @@ impl Roll {
     }
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 fn deletions_survive_an_upgrade_and_the_way_back() {
     let voters = [Kind::Java(release()); 3];
     let mut roll = Roll {

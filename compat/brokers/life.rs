@@ -9,7 +9,7 @@ use crate::harness::{
 
 const RECORDS: usize = 10_000;
 
-#[runs::in_ci]
+#[runs::in_test]
 fn broker_works_through_restarts() {
     let old = ("3.9.2", &["--release-version", "3.9"][..]);
     for (release, format) in rows(&[("4.4.0", &[][..])], &[old]) {

@@ -40,7 +40,7 @@ fn without_ages(text: &str) -> String {
     rule.replace_all(text, "").into_owned()
 }
 
-#[runs::in_ci]
+#[runs::in_test]
 fn readme_commands_read_the_example() {
     let (block, rest) = block_with("target/debug/kraftd status ");
     let shown = rest.split_once("```text\n").expect("a text block").1;
@@ -61,14 +61,14 @@ fn readme_commands_read_the_example() {
     }
 }
 
-#[runs::in_ci]
+#[runs::in_test]
 fn metadata_shell_reads_the_example() {
-    list_topics("shell-4.3.1");
+    list_topics("shell-4.4.0");
 }
 
 #[runs::in_promises]
 fn metadata_shell_of_each_other_release_reads_the_example() {
-    ["shell-3.9.2", "4.0.2", "4.1.2", "4.2.1", "shell-4.4.0"]
+    ["shell-3.9.2", "4.0.2", "4.1.2", "4.2.1", "shell-4.3.1"]
         .into_iter()
         .for_each(list_topics);
 }

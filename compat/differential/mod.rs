@@ -1,8 +1,8 @@
 //! The differential test: random requests from a seed, sent to Java's controller and to kraftd. All
 //! responses and records must be equal, except for ids, times and random placement.
 //!
-//! `make diff-java SEED=n COUNT=n` runs one seed with any number of requests; the tests run a few
-//! seeds briefly. A difference is reported with its seed, its step and the command to repeat it.
+//! With `SEED=n COUNT=n`, a test runs one seed with any number of requests; otherwise a few seeds
+//! briefly. A difference is reported with its seed, its step and the command to repeat it.
 //! `DIFF_TRACE=1` prints each request, and `COMPAT_LOGS=DIR` keeps the logs of both processes.
 //! [`allowed`] lists accepted differences, and [`scripts`] has fixed sequences.
 
@@ -65,12 +65,12 @@ fn run(seed: u64, count: usize, allowed: &mut Allowed) -> Outcome {
     outcome
 }
 
-#[runs::in_ci]
+#[runs::in_test]
 fn random_requests_have_the_same_results_as_in_java() {
     let mut allowed = Allowed::random();
-    let chosen = number("DIFF_SEED");
+    let chosen = number("SEED");
     let seeds = chosen.map_or_else(|| SEEDS.to_vec(), |seed| vec![seed]);
-    let count = number("DIFF_COUNT").map_or(COUNT, |count| {
+    let count = number("COUNT").map_or(COUNT, |count| {
         usize::try_from(count).expect("a count of requests")
     });
     let mut reports = Vec::new();
@@ -98,8 +98,8 @@ fn random_requests_have_the_same_results_as_in_java() {
 #[runs::in_promises]
 fn random_requests_with_default_settings_differ_only_from_a_listed_exception_on() {
     let committed = include_str!("../../.ci/seed").trim().parse();
-    let first = number("DIFF_SEED").unwrap_or_else(|| committed.expect("a number"));
-    let wanted = number("DIFF_COUNT").map_or(COUNT_WITH_DEFAULTS, |count| count as usize);
+    let first = number("SEED").unwrap_or_else(|| committed.expect("a number"));
+    let wanted = number("COUNT").map_or(COUNT_WITH_DEFAULTS, |count| count as usize);
 
     let mut compared = 0;
     for seed in first.. {
@@ -127,8 +127,8 @@ const COUNT_WITH_OLD_VERSIONS: usize = 5_000;
 
 #[runs::in_promises]
 fn kafka_3_has_the_same_results_for_random_requests() {
-    let seed = number("DIFF_SEED").unwrap_or(SEED_WITH_OLD_VERSIONS);
-    let count = number("DIFF_COUNT").map_or(COUNT_WITH_DEFAULTS, |count| count as usize);
+    let seed = number("SEED").unwrap_or(SEED_WITH_OLD_VERSIONS);
+    let count = number("COUNT").map_or(COUNT_WITH_DEFAULTS, |count| count as usize);
     let mut allowed = Allowed::kafka_3();
 
     let outcome = Run::with_kafka_3(seed).go(count, &mut allowed);

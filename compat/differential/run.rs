@@ -509,10 +509,11 @@ impl Run {
             .request
             .replace(", unknown_tagged_fields: {}", "");
         let (seed, api, version) = (self.seed, difference.api, step.version);
+        let test = thread::current().name().unwrap_or_default().to_owned();
         format!(
             "seed {seed}, step {number}: {api} v{version}{forwarded}\n    {request}\n  Java\n    \
              {}\n  kraftd\n    {}\n  differ in (Java's, kraftd's)\n    {}\n  again: make \
-             diff-java SEED={seed} COUNT={}\n",
+             scenes T={test} SEED={seed} COUNT={}\n",
             shown(java),
             shown(kraftd),
             difference.mismatches.join("\n    "),

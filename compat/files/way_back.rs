@@ -73,7 +73,7 @@ fn served(cluster: &Cluster) -> Value {
     ended.out.parse().unwrap_or_else(|_| panic!("{ended:?}"))
 }
 
-#[runs::in_ci]
+#[runs::in_test]
 fn java_leads_on_kraftds_directory_with_the_same_metadata() {
     let lines = ["broker.session.timeout.ms=600000"];
     let mut cluster = Builder::standalone(Kind::Kraftd).lines(&lines).launch(&[]);

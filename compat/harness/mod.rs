@@ -52,7 +52,7 @@ pub(crate) use scenes::{Report, Scenes, load_average};
 pub(crate) use timeout::{Timeout, now};
 pub(crate) use wait::{until, until_connects, until_ok, within};
 
-/// Whether the long form is requested: by `COMPAT=full`, or by `make strimzi`.
+/// Whether the long form is requested: by `COMPAT=full`, or by `STRIMZI=full`.
 pub(crate) fn is_full() -> bool {
     ["COMPAT", "STRIMZI"].iter().any(|name| {
         let value = std::env::var(name).unwrap_or_default();

@@ -1,4 +1,5 @@
 //! Selects the scenes of a suite by `SCENES`, plays them, and reports each by its name.
+//! `make scenes` and `make bench` fill that variable from `T`.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -41,13 +42,13 @@ impl<T> Scenes<T> {
         let words = Vec::from_iter(words.split_whitespace());
         for word in &words {
             let is_known = scenes.iter().any(|(name, _)| name.contains(word));
-            assert!(is_known, "SCENES: no scene has {word:?} in its name");
+            assert!(is_known, "T: no scene has {word:?} in its name");
         }
         scenes.retain(|(name, _)| match words.is_empty() {
             true => is_default(name),
             false => words.iter().any(|word| name.contains(word)),
         });
-        assert!(!scenes.is_empty(), "no scene plays by default: set SCENES");
+        assert!(!scenes.is_empty(), "no scene plays by default: set T");
         Self(scenes)
     }
 
@@ -98,6 +99,7 @@ fn play_one(name: String, play: impl FnOnce() -> String) -> Played {
     let (time, load) = (start.elapsed(), load_average());
     let row = match &result {
         Ok(figures) => format!("{name}: {figures} ({time:.0?}, load {load})"),
+        // The list of failures at the end of a run finds the scene by these words.
         Err(_) => format!("{name}: FAILED after {time:.0?} (load {load})"),
     };
     println!("{row}");
@@ -119,6 +121,6 @@ impl Report {
     pub(crate) fn expect_passed(self) {
         let failed = self.0.into_iter().filter(|scene| !scene.has_passed);
         let names = Vec::from_iter(failed.map(|scene| scene.name));
-        assert!(names.is_empty(), "SCENES={:?} fail", names.join(" "));
+        assert!(names.is_empty(), "T={} fail", names.join(","));
     }
 }

@@ -44,7 +44,7 @@ fn new_machine(name: &str) -> Server {
 fn enter(holder: &Server) {
     for kind in ["net", "uts"] {
         let space = File::open(format!("/proc/{}/ns/{kind}", holder.pid())).expect("a process");
-        move_into_link_name_space(space.as_fd(), None).expect("the rights of `make quorum-twins`");
+        move_into_link_name_space(space.as_fd(), None).expect("the rights of `make scenes`");
     }
 }
 

@@ -1,4 +1,4 @@
-//! All scenes, for `make quorum-twins`. `SCENES` selects some by parts of their names.
+//! All scenes. `T` selects some by parts of their names.
 //! `MISTAKES=record` plays Java's side instead, and `MISTAKES=outcomes` follows no remedy.
 
 use std::cmp::Ordering;
@@ -106,7 +106,7 @@ fn compare(follows_remedies: bool) -> Report {
     report
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 fn quorum_is_never_worse_than_javas() {
     println!("{HEADER}");
     let report = match &*env::var("MISTAKES").unwrap_or_default() {

@@ -1,4 +1,4 @@
-//! kraftd in the place of the JVM of Strimzi's controllers. `STRIMZI=full` (`make strimzi`) uses a
+//! kraftd in the place of the JVM of Strimzi's controllers. `STRIMZI=full` uses a
 //! real API server, and adds a roll under load and a renewed certificate.
 
 mod exporter;

@@ -32,7 +32,7 @@ const HEAD_START: Duration = Duration::from_secs(5);
 /// For everything that follows a fault, on a machine that is busy with other tests.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-#[runs::in_ci]
+#[runs::in_test]
 fn quorum_survives_leader_faults() {
     let kraftd = Kind::under_test();
     let plan: [(Kind, &[Fault]); 2] = [(kraftd, &[Killed, Paused, Mute, Deaf]), (JAVA, &[CutOff])];

@@ -88,7 +88,7 @@ const STEPS: [(&str, &[Tool]); 6] = [
     ),
 ];
 
-#[runs::in_ci]
+#[runs::in_test]
 fn tools_are_served_with_rights_and_with_a_token_of_their_owner() {
     let kinds = [Kind::under_test()];
     let cluster = Builder::quorum(Voters::Dynamic, &kinds)

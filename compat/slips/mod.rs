@@ -2,7 +2,7 @@
 //! restores a node's old file. The operator then does what kraftd says. At the end, Java clients
 //! look for all messages, topics, users and ACLs, and a user without rights must still be denied.
 //!
-//! `SCENES` selects slips by parts of their names. `COMPAT_LOGS=DIR` keeps each slip's commands
+//! `T` selects slips by parts of their names. `COMPAT_LOGS=DIR` keeps each slip's commands
 //! with their output, and the logs of its nodes.
 
 mod clients;
@@ -96,8 +96,7 @@ impl Slip {
     }
 }
 
-/// For `make slips`.
-#[runs::in_own_target]
+#[runs::with_suite]
 fn table_has_the_expected_outcomes() {
     let suite = slips().into_iter().map(|slip| (slip.name.to_owned(), slip));
     let report = Scenes::select(suite, |_| true).play_together(JOBS, Slip::judge);

@@ -29,13 +29,13 @@ enum Fencing {
     Late,
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 fn unclean_election_loses_the_writes_after_an_early_fencing() {
     let twin = start(Kind::Kraftd, &[EARLY_FENCING]);
     assert!(lost_messages(twin, Fencing::Early, EARLY_FENCING) > 0);
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 fn advised_default_prevents_the_loss() {
     let mut twin = start(Kind::Kraftd, &[]);
     let is_advised = |twin: &Twin| twin.kraftd(&["status", "--json"]).out.contains(KEY);
@@ -50,7 +50,7 @@ fn advised_default_prevents_the_loss() {
     assert_eq!(lost_messages(twin, Fencing::Late, "defaults"), 0);
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 fn java_loses_them_only_with_a_short_session() {
     let java = Kind::Java(release());
     assert_eq!(

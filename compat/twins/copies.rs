@@ -48,12 +48,12 @@ fn check_table(release: Release, column: usize) {
     }
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 fn best_copy_wins_with_elr() {
     check_table(NEWEST, 2);
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 fn best_copy_wins_without_elr() {
     check_table(OLDEST, 4);
 }
@@ -77,7 +77,7 @@ fn replica_with_more_messages_leads_after_a_power_cut() {
 
 /// A loading broker of Kafka 3.9 sends heartbeats. One of 4.4 mostly sends none: its heartbeat
 /// fails if it needs the `metadata.version` before the broker has published its first metadata.
-#[runs::in_own_target]
+#[runs::with_suite]
 #[rustfmt::skip]
 fn power_cut_waits_for_brokers_that_load_their_logs() {
     for release in [NEWEST, OLDEST] {
@@ -91,7 +91,7 @@ fn power_cut_waits_for_brokers_that_load_their_logs() {
 }
 
 /// The former leader has the longer logs, but one lacks its start and one has missed a purge.
-#[runs::in_own_target]
+#[runs::with_suite]
 #[rustfmt::skip]
 fn longer_log_without_a_proof_does_not_lead() {
     for release in [NEWEST, OLDEST] {

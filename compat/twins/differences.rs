@@ -9,7 +9,7 @@ use crate::harness::release;
 const UNCLEAN: &str = "unclean.leader.election.enable=true";
 
 /// Within its old session, a broker reports its new directory before it can register.
-#[runs::in_own_target]
+#[runs::with_suite]
 #[rustfmt::skip]
 fn last_replica_in_sync_returns_on_an_empty_disk() {
     for pause in [0, SESSION.as_secs()] {
@@ -23,7 +23,7 @@ fn last_replica_in_sync_returns_on_an_empty_disk() {
     }
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 #[rustfmt::skip]
 fn opt_out_during_a_hold_erases_nothing() {
     play(1, release(), &[
@@ -39,7 +39,7 @@ fn opt_out_during_a_hold_erases_nothing() {
 }
 
 /// The wait for the other replica is an exception that docs/protection-rules.md lists.
-#[runs::in_own_target]
+#[runs::with_suite]
 #[rustfmt::skip]
 fn last_replica_in_sync_returns_on_a_copied_disk() {
     play(1, NEWEST, &[
@@ -54,7 +54,7 @@ fn last_replica_in_sync_returns_on_a_copied_disk() {
     ]);
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 #[rustfmt::skip]
 fn broker_crashes_just_after_a_host_went_silent() {
     play(1, NEWEST, &[
@@ -65,7 +65,7 @@ fn broker_crashes_just_after_a_host_went_silent() {
     ]);
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 #[rustfmt::skip]
 fn plain_crash_ends_sooner() {
     let [java, own] = play(1, NEWEST, &[

@@ -9,7 +9,7 @@ use crate::platforms::strimzi;
 const ROUNDS: usize = 5;
 const CLIENTS: &str = "20";
 
-#[runs::in_own_target]
+#[runs::with_suite]
 fn admin_clients_that_start_during_an_election_get_an_answer() {
     println!();
     let mut driver = Driver::start_on(NEWEST, "");
@@ -42,7 +42,7 @@ fn admin_clients_that_start_during_an_election_get_an_answer() {
     }
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 fn broker_leaves_a_leader_before_the_address_of_its_pod_vanishes() {
     println!();
     for kind in TWINS {

@@ -5,7 +5,7 @@ use super::steps::Step::*;
 use super::terms::Fate::{Erased, Kept};
 use super::terms::{A, ALL, B, C, NEWEST};
 
-#[runs::in_own_target]
+#[runs::with_suite]
 #[rustfmt::skip]
 fn rolling_upgrade_of_brokers_and_then_of_metadata_version() {
     play(1, "3.9.2", &[
@@ -17,7 +17,7 @@ fn rolling_upgrade_of_brokers_and_then_of_metadata_version() {
     ]);
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 #[rustfmt::skip]
 fn reassignments_while_brokers_and_the_leader_are_killed() {
     play(3, NEWEST, &[
@@ -28,7 +28,7 @@ fn reassignments_while_brokers_and_the_leader_are_killed() {
     ]);
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 #[rustfmt::skip]
 fn voter_is_added_and_the_leader_removed() {
     play(2, NEWEST, &[
@@ -39,7 +39,7 @@ fn voter_is_added_and_the_leader_removed() {
     ]);
 }
 
-#[runs::in_own_target]
+#[runs::with_suite]
 #[rustfmt::skip]
 fn all_brokers_lose_their_disks_one_by_one_and_at_once() {
     play(1, NEWEST, &[

@@ -21,7 +21,7 @@ mod process;
 mod sample;
 mod scripts;
 mod state;
-mod syncs;
+pub(crate) mod syncs;
 mod tool;
 
 use self::examiner::{Examiner, Tally};

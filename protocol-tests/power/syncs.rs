@@ -94,8 +94,8 @@ fn violation_in_rare_life(site: Site) -> Option<String> {
     })
 }
 
-#[runs::in_long_form]
-fn each_sync_is_needed() {
+#[allow(dead_code, reason = "too slow for the program `protocol`; `long.rs` calls it")]
+pub(crate) fn expect_each_sync_needed() {
     let call = Regex::new(r"\b(sync|sync_(all|data|dir|parent|path)|fsync|fdatasync)\(");
     let mut open = BTreeSet::new();
     find_syncs(Path::new("src/shell/storage"), &call.unwrap(), &mut open);

@@ -1,4 +1,4 @@
-//! `move` with files, `apply`, and the first start on their directories. `make slips` runs Java.
+//! `move` with files, `apply`, and the first start on their directories. The suite `slips` has Java.
 
 use std::fs;
 use std::net::TcpListener;

@@ -1,4 +1,4 @@
-//! `backup` and `recover` on the directories of Java's controllers. `make runbooks` runs clusters.
+//! `backup` and `recover` on the directories of Java's controllers. The runbooks run clusters.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

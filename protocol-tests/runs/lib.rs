@@ -1,48 +1,57 @@
-//! The attributes that give each slow test its program, in place of `#[test]`.
+//! The attributes that give each scene of `compat/` its group, in place of `#[test]`.
 //!
-//! A short and a long test of one subject share most of their code, so the programs share their
-//! sources. Every program compiles and lints every test, but runs only its own.
+//! The group becomes the last part of the test's name, as in `brokers::life::broker_works::test`.
+//! So one program has all scenes, and `make scenes` selects a group by that name.
 
-use proc_macro::TokenStream;
+use proc_macro::{TokenStream, TokenTree};
 
-/// A test of the program `compat`, which `make test` runs, and of `protocol` in a shared file.
+/// One of the few scenes of `make test`, for which every user waits.
+#[proc_macro_attribute]
+pub fn in_test(_: TokenStream, function: TokenStream) -> TokenStream {
+    test_in_group("test", function)
+}
+
+/// A scene of `make ci`.
 #[proc_macro_attribute]
 pub fn in_ci(_: TokenStream, function: TokenStream) -> TokenStream {
-    test_of(&["compat", "protocol"], function)
+    test_in_group("ci", function)
 }
 
-/// A test of `compat-promises`, which `make promises` and CI run.
+/// A scene of `make ci` for a promise of the README. `make soak` repeats it with Kafka 3.9.
 #[proc_macro_attribute]
 pub fn in_promises(_: TokenStream, function: TokenStream) -> TokenStream {
-    test_of(&["compat_promises"], function)
+    test_in_group("promises", function)
 }
 
-/// A test of `compat-long` or `protocol-long`, which `make test-all` runs.
+/// A scene for which CI has no time. `make test-all` runs it.
 #[proc_macro_attribute]
 pub fn in_long_form(_: TokenStream, function: TokenStream) -> TokenStream {
-    test_of(&["compat_long", "protocol_long"], function)
+    test_in_group("long", function)
 }
 
-/// A test of `compat-suites`. It needs the settings of its own target, such as `make chaos`, which
-/// `make test-all` or `make soak` calls.
+/// A scene that needs the settings of its suite, from `protocol-tests/tasks/suites.rs`.
 #[proc_macro_attribute]
-pub fn in_own_target(_: TokenStream, function: TokenStream) -> TokenStream {
-    test_of(&["compat_suites"], function)
+pub fn with_suite(_: TokenStream, function: TokenStream) -> TokenStream {
+    test_in_group("suite", function)
 }
 
-/// A measurement of `compat-benchmarks`, for `make bench` and `make bench-sick`.
+/// A measurement of `make bench`.
 #[proc_macro_attribute]
 pub fn as_benchmark(_: TokenStream, function: TokenStream) -> TokenStream {
-    test_of(&["compat_benchmarks"], function)
+    test_in_group("bench", function)
 }
 
-fn test_of(programs: &[&str], function: TokenStream) -> TokenStream {
-    let program = std::env::var("CARGO_CRATE_NAME").expect("Cargo names the program");
-    let attribute = match programs.contains(&program.as_str()) {
-        true => "#[test]",
-        false => "#[allow(dead_code, clippy::unwrap_used)]",
-    };
-    let mut marked: TokenStream = attribute.parse().expect("a valid attribute");
-    marked.extend(function);
-    marked
+/// Keeps the function, and adds a module of the same name with a test that calls it.
+fn test_in_group(group: &str, function: TokenStream) -> TokenStream {
+    let is_keyword = |token: &TokenTree| token.to_string() == "fn";
+    let mut from_keyword = function.clone().into_iter().skip_while(|token| !is_keyword(token));
+    let name = from_keyword.nth(1).expect("the attribute is for a function");
+
+    // Clippy allows `unwrap` only in the function that has `#[test]`.
+    let head = format!(
+        "mod {name} {{ #[test] fn {group}() {{ super::{name}() }} }} #[allow(clippy::unwrap_used)]"
+    );
+    let mut items: TokenStream = head.parse().expect("valid Rust");
+    items.extend(function);
+    items
 }

@@ -7,6 +7,17 @@ use std::process::{Command, Stdio};
 
 pub(crate) type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 
+/// A variable of `make`, which is empty if it is not set.
+pub(crate) fn variable(name: &str) -> String {
+    std::env::var(name).unwrap_or_default()
+}
+
+/// The words of a variable. Commas separate them too, because they need no quotes.
+pub(crate) fn words_of(text: &str) -> Vec<&str> {
+    let words = text.split([' ', ',']);
+    words.filter(|word| !word.is_empty()).collect()
+}
+
 /// A program and its first arguments, separated by spaces.
 pub(crate) fn command(line: &str) -> Command {
     let mut words = line.split_whitespace();
@@ -22,6 +33,12 @@ pub(crate) fn output(command: &mut Command, codes: &[i32]) -> Outcome<String> {
         Some(code) if codes.contains(&code) => Ok(String::from_utf8(ended.stdout)?),
         _ => Err(format!("{command:?} has failed: {}", ended.status).into()),
     }
+}
+
+/// The programs that Cargo has built, from the output of its `--message-format=json`.
+pub(crate) fn executables(messages: &str) -> impl Iterator<Item = &str> {
+    let rests = messages.split(r#""executable":""#).skip(1);
+    rests.filter_map(|rest| rest.split('"').next())
 }
 
 pub(crate) fn empty_dir(dir: &Path) -> Outcome {

@@ -1,16 +1,29 @@
-//! The programs behind some targets of the Makefile. They need only `std`, so `rustc` builds them.
+//! The programs behind some targets of the Makefile. They need only `std`, so `rustc` builds them
+//! before anything else is built.
 //!
 //! ```text
-//! tasks stages TARGET...          each target with its time, until one fails
-//! tasks in-turn NAME TARGET...    each target that has not passed yet, and then a table
+//! tasks stages NAME PLAN...       every stage of the plan, and then a list of all failures
+//! tasks in-turn NAME STAGE...     each stage that has not passed yet, and then a table
+//! tasks filtered COMMAND...       a `cargo test` that fails if its filter selects no test
+//! tasks scenes                    the tests of compat/ that S, GROUP and T select
 //! tasks planted [BUG...]          whether the tests find the planted bugs
 //! tasks mutants COUNT [SEED]      the share of random mutants that the tests catch
 //! ```
 
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the stages report their real time"
+)]
+
 mod commands;
+mod in_turn;
 mod mutants;
 mod planted;
-mod targets;
+mod scenes;
+mod stage;
+mod stages;
+mod suites;
+mod transcript;
 
 use std::process::ExitCode;
 
@@ -18,8 +31,10 @@ use commands::Outcome;
 
 fn dispatch(words: &[&str]) -> Outcome {
     match words {
-        ["stages", targets @ ..] => targets::stages(targets),
-        ["in-turn", name, targets @ ..] => targets::in_turn(name, targets),
+        ["stages", name, plan @ ..] => stages::run(name, plan),
+        ["in-turn", name, stages @ ..] => in_turn::run(name, stages),
+        ["filtered", program, arguments @ ..] => stage::run_filtered(program, arguments),
+        ["scenes"] => scenes::run(),
         ["planted", bugs @ ..] => planted::search(bugs),
         ["mutants", count] => mutants::sample(count.parse()?, std::process::id()),
         ["mutants", count, seed] => mutants::sample(count.parse()?, seed.parse()?),

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::{env, fs};
 
-use crate::commands::{Outcome, command, copy_tree, output};
+use crate::commands::{Outcome, command, copy_tree, executables, output};
 
 const PATCH: &str = "protocol-tests/sim/planted.patch";
 const TABLE: &str = "protocol-tests/sim/BUGS.md";
@@ -91,8 +91,7 @@ fn build() -> Outcome {
         cargo.env("CARGO_TARGET_DIR", target).current_dir(TREE),
         &[0],
     )?;
-    for rest in messages.split(r#""executable":""#).skip(1) {
-        let path = rest.split('"').next().unwrap_or_default();
+    for path in executables(&messages) {
         let file = path.rsplit('/').next().unwrap_or_default();
         let name = file.split('-').next().unwrap_or_default();
         fs::copy(path, Path::new(TREE).join(name))?;

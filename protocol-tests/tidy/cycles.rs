@@ -14,7 +14,7 @@ const ROOTS: [&str; 11] = [
     "protocol-tests/tasks/",
     "protocol-tests/fuzz/",
     "protocol-tests/sim/",
-    "protocol-tests/twins/",
+    "protocol-tests/model-twins/",
     "protocol-tests/",
     "compat/",
     "src/common/",

@@ -225,11 +225,11 @@ pub(crate) fn tests(source: &Source) -> Vec<Finding> {
         .path
         .strip_prefix("compat/")
         .and_then(|path| path.split('/').next());
-    let has_four_programs = folder.is_some_and(|name| !["kerberos", "release"].contains(&name));
+    let has_groups = folder.is_some_and(|name| !["kerberos", "release"].contains(&name));
     let mut found = Vec::new();
     for (line, text) in (1..).zip(source.text.lines()) {
         let advice = match text.trim() {
-            "#[test]" if has_four_programs => "name the test's program, as in `#[runs::in_ci]`",
+            "#[test]" if has_groups => "name the scene's group, as in `#[runs::in_ci]`",
             it if it.starts_with("#[ignore") => "make the test fast and reliable, or delete it",
             it if OWN_PATH.is_match(it) => "`#[path]` is for a harness of two test programs",
             _ => continue,
@@ -289,10 +289,8 @@ pub(crate) fn sizes(source: &Source) -> Vec<Finding> {
 /// The first line describes the file.
 pub(crate) fn first_line(source: &Source) -> Vec<Finding> {
     let first = source.text.lines().next().unwrap_or_default();
-    // Other files include this one, which an inner comment would prevent.
-    let is_included = source.path == "compat/main.rs";
     let words = first
-        .strip_prefix(if is_included { "// " } else { "//! " })
+        .strip_prefix("//! ")
         .map_or(0, |rest| rest.split_whitespace().count());
     if words < 2 {
         let text = "the first line is not a `//!` sentence: describe the file".to_owned();

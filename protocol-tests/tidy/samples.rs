@@ -41,7 +41,7 @@ wall_clock src/core/raft/leader/progress.rs | last_fetch = now.wall; | 1: reads 
 wall_clock src/core/raft/leader/progress.rs | let time = now.wall_at(last_fetch); |
 wall_clock src/shell/net/oauth/a.rs | let now = wall_clock(); |
 tests compat/a.rs | #[ignore = "slow"] | 1: make the test
-tests compat/files/a.rs | #[test] | 1: name the test's program
+tests compat/files/a.rs | #[test] | 1: name the scene's group
 tests src/a.rs | #[path = "b.rs"]\n#[path = "../compat/b.rs"] | 1: `#[path]` is for
 tests src/core/raft/vote_tests.rs | | 1: tests belong
 tests src/core/raft/tests/vote.rs | |

@@ -1,4 +1,4 @@
-//! The table of the protections. `make runbooks T=secured_switch` fills it with real brokers.
+//! The table of the protections. The runbook `secured_switch` fills it with real brokers.
 
 use std::collections::BTreeMap;
 

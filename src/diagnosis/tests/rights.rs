@@ -1,4 +1,4 @@
-//! The ACLs that a denial leads to. `make runbooks T="secured_switch open_switch"` adds them at
+//! The ACLs that a denial leads to. The runbooks `secured_switch` and `open_switch` add them at
 //! real brokers.
 
 use std::collections::{BTreeMap, BTreeSet};

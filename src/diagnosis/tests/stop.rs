@@ -1,4 +1,4 @@
-//! `can-stop`. `compat/brokers/failures/maintenance.rs` compares its forecast with real stops.
+//! `can-stop`. `compat/drills/maintenance.rs` compares its forecast with real stops.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! `make runbooks T=strays` lets a real broker make such folders.
+//! The runbook `strays` lets a real broker make such folders.
 
 use kraftd_common::stray::Stray;
 use kraftd_core::types::PartitionId;

@@ -1,4 +1,4 @@
-//! The meter beside model brokers. `compat/brokers/watched` has the real ones.
+//! The meter beside model brokers. `compat/watched` has the real ones.
 
 mod growth;
 mod responses;

@@ -1,4 +1,4 @@
-//! The hold on a replaced disk. `protocol-tests/twins` compares its outcomes with Java's.
+//! The hold on a replaced disk. The model twins compare its outcomes with Java's.
 
 use kafka_protocol::messages::{
     AlterConfigsRequest, AssignReplicasToDirsRequest, alter_configs_request as altered,

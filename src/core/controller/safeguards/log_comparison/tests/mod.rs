@@ -1,4 +1,4 @@
-//! Queries, refusals and requested elections. `protocol-tests/twins` compares outcomes with Java's.
+//! Queries, refusals and requested elections. The model twins compare outcomes with Java's.
 
 mod deadlines;
 

@@ -1,9 +1,0 @@
-//! All voters and brokers of a secured cluster lose their power, and the last leader loses its
-//! newest writes: `make power-cuts`.
-
-mod endings;
-mod guide;
-mod hanging;
-mod powered;
-mod series;
-mod waiting;

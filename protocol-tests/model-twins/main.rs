@@ -1,0 +1,197 @@
+//! Twins with model brokers: plays each scene under kraftd's defaults and under Java's rules, and
+//! compares what users get. A worse outcome needs a row in `docs/protection-rules.md`.
+//!
+//! ```text
+//! cargo test --test model-twins                  all scenes of 2 steps, and some longer ones
+//! TWIN_STEPS=4 cargo test --test model-twins     all scenes of up to 4 steps
+//! ```
+
+mod answers;
+mod broker;
+mod controller;
+mod judge;
+mod logs;
+mod overrulings;
+mod play;
+mod scene;
+mod sick;
+mod traps;
+#[path = "../harness/true_log.rs"]
+mod true_log;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::{iter, thread};
+
+use judge::{Costs, Exception, Judge, Verdict};
+use play::Stage;
+use scene::{Action, Step, Variant};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// Without `TWIN_STEPS`, one in so many scenes of each length is played.
+const STRIDES: [usize; 5] = [1, 1, 37, 907, 24_001];
+
+/// The scenes with one verdict.
+struct Group {
+    count: usize,
+    /// Those without a rare action.
+    usual: usize,
+    costs: Costs,
+    /// Of the shortest scene.
+    variant: Variant,
+    steps: Vec<Step>,
+}
+
+type Tally = BTreeMap<Verdict, Group>;
+
+fn add(tally: &mut Tally, verdict: Verdict, mut new: Group) {
+    if let Some(old) = tally.remove(&verdict) {
+        (new.count, new.usual) = (new.count + old.count, new.usual + old.usual);
+        new.costs.add(old.costs);
+        if old.steps.len() <= new.steps.len() {
+            (new.variant, new.steps) = (old.variant, old.steps);
+        }
+    }
+    tally.insert(verdict, new);
+}
+
+/// `phase` gives each variant another part of the scenes.
+fn play_all(
+    judge: &Judge,
+    variant: Variant,
+    start: &[Step],
+    strides: &[usize],
+    phase: usize,
+) -> Tally {
+    let stage = Stage::new(variant, &judge.java);
+    let (mut tally, mut counts) = (Tally::new(), vec![phase; strides.len()]);
+    variant.scenes(
+        &mut start.to_vec(),
+        start.len() + strides.len(),
+        &mut |steps| {
+            let at = steps.len().saturating_sub(start.len() + 1);
+            counts[at] += 1;
+            if counts[at].is_multiple_of(strides[at]) {
+                let mut costs = Costs::default();
+                let verdict = judge.weigh(&stage, steps, &mut costs);
+                if let Verdict::Worse(harm) = verdict {
+                    let words = Vec::from_iter(steps.iter().map(Step::to_string)).join(", ");
+                    println!("{harm:?} without an exception: {words}; {variant:?}");
+                }
+                let group = Group {
+                    costs,
+                    count: 1,
+                    usual: usize::from(!steps.iter().any(|step| step.action.is_rare())),
+                    variant,
+                    steps: steps.to_vec(),
+                };
+                add(&mut tally, verdict, group);
+            }
+        },
+    );
+    tally
+}
+
+/// Plays the scenes that continue `start`. Each worse outcome must have an exception.
+fn check(variants: impl Iterator<Item = Variant>, start: &[Step], strides: &[usize]) -> Tally {
+    let (judge, mut tally) = (&Judge::new(), Tally::new());
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    let variants = Vec::from_iter(variants.enumerate());
+    // Some variants take five times as long as others, so each thread takes the next free one.
+    let taken = AtomicUsize::new(0);
+    thread::scope(|scope| {
+        let threads = (0..cores).map(|_| {
+            let own = iter::from_fn(|| variants.get(taken.fetch_add(1, Ordering::Relaxed)));
+            let tallies =
+                own.flat_map(|(at, variant)| play_all(judge, *variant, start, strides, 101 * at));
+            scope.spawn(|| Vec::from_iter(tallies))
+        });
+        for thread in Vec::from_iter(threads) {
+            for (verdict, group) in thread.join().expect("no panic") {
+                add(&mut tally, verdict, group);
+            }
+        }
+    });
+    print(judge, &tally);
+    assert!(!tally.keys().any(|it| matches!(it, Verdict::Worse(_))));
+    tally
+}
+
+/// One table in one piece, because two tests print at once.
+fn print(judge: &Judge, tally: &Tally) {
+    let columns = |count: usize, usual: usize, Costs { kraftd, java }| {
+        let numbers = [
+            count,
+            usual,
+            kraftd.erased,
+            java.erased,
+            kraftd.outage,
+            java.outage,
+        ];
+        String::from_iter(numbers.map(|number| format!("{number:>9}")))
+    };
+    let mut lines = vec![
+        "      scenes         lost messages    outage intervals".to_owned(),
+        "      all    usual   kraftd     Java   kraftd     Java".to_owned(),
+    ];
+    let (mut count, mut usual, mut costs) = (0, 0, Costs::default());
+    for (verdict, group) in tally {
+        (count, usual) = (count + group.count, usual + group.usual);
+        costs.add(group.costs);
+        let (variant, steps) = (group.variant, &group.steps);
+        let words = Vec::from_iter(steps.iter().map(Step::to_string)).join(", ");
+        let numbers = columns(group.count, group.usual, group.costs);
+        lines.push(format!(
+            "{numbers} {verdict:?}, such as: {words}; {variant:?}"
+        ));
+        if let Verdict::Worse(_) = verdict {
+            let stage = Stage::new(variant, &judge.java);
+            let [ours, java] = [&judge.kraftd, &judge.java].map(|rules| stage.play(rules, steps));
+            for (ours, java) in ours.partitions.iter().zip(&java.partitions) {
+                lines.push(format!("  kraftd: {ours:?}\n  Java:   {java:?}"));
+            }
+        }
+    }
+    lines.push(columns(count, usual, costs) + " in all");
+    println!("{}", lines.join("\n"));
+}
+
+/// Only long scenes compare three replicas, so these begin with all brokers down.
+#[test]
+fn exceptions_also_cover_the_scenes_after_a_power_cut() {
+    let strides = match std::env::var("TWIN_STEPS") {
+        Ok(_) => [1, 3, 31, 307],
+        Err(_) => [7, 211, 3_001, 60_013],
+    };
+    let start = [1, 2, 3].map(|broker| Step {
+        is_late: broker == 2,
+        action: Action::Crash,
+        broker,
+    });
+    check(
+        Variant::all().filter(|it| it.replicas == 3),
+        &start,
+        &strides,
+    );
+}
+
+#[test]
+fn kraftd_is_worse_than_java_only_in_the_listed_exceptions() {
+    let steps = std::env::var("TWIN_STEPS").map(|it| it.parse().expect("a number of steps"));
+    let strides = &steps.map_or_else(|_| STRIDES.to_vec(), |steps| vec![1; steps]);
+    let tally = check(Variant::all(), &[], strides);
+    for exception in Exception::ALL {
+        let occurs = tally
+            .keys()
+            .any(|it| matches!(it, Verdict::Excepted(_, it) if *it == exception));
+        // `traps` has a scene for each of the rare ones.
+        let is_rare = exception >= Exception::FailureDuringWait;
+        assert!(occurs || is_rare, "{exception:?} no longer occurs");
+        assert!(
+            include_str!("../../docs/protection-rules.md").contains(exception.row()),
+            "{exception:?} has no row"
+        );
+    }
+}

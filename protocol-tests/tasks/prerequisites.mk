@@ -1,0 +1,81 @@
+# What the targets need from the machine. The target `needs/rust+java` checks both, and names all
+# that is missing. So a target fails in its first seconds, and no test is ever skipped.
+#
+# `has.NAME` is a command that succeeds if the machine has NAME, and `lacks.NAME` is the message.
+
+RUST_VERSION := $(shell sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+TEMPORARY := $${TMPDIR:-/tmp}
+
+has.rust = cargo --version && rustc --version | cut -d' ' -f2 | cat <(echo $(RUST_VERSION)) - | sort -CV
+lacks.rust = kraftd needs Rust $(RUST_VERSION) or newer, with cargo and rustc in PATH.
+
+has.cc = echo '\#include <stdlib.h>' | $${CC:-cc} -E -
+lacks.cc = kraftd needs a C compiler with the headers of the C library (Debian: build-essential).
+
+has.java = type java jar keytool && javac --release 17 --version
+lacks.java = The tests with real Kafka need a JDK 17 or newer, with java, javac, jar and keytool in PATH.
+
+has.maven = type mvn
+lacks.maven = The tests with real Kafka need Maven to fetch it from Maven Central: mvn is not in PATH.
+
+has.python = python3 --version
+lacks.python = This target needs Python 3: python3 is not in PATH.
+
+has.openssl = openssl version
+lacks.openssl = This target needs OpenSSL to create certificates: openssl is not in PATH.
+
+has.linux = [[ -r /proc/self/stat ]] && type flock timeout
+lacks.linux = The tests need Linux with /proc, flock (util-linux) and timeout (coreutils).
+
+has.glibc = getconf GNU_LIBC_VERSION
+lacks.glibc = This target preloads a library into its servers, and needs Linux with glibc.
+
+# Real brokers report the level of this volume, and kraftd would rightly warn about it.
+has.space = df -Pk "$(TEMPORARY)" | awk 'NR == 2 { exit $$4 * 10 < $$2 }'
+lacks.space = The tests need a tenth of the volume of $(TEMPORARY) free: make space, or set TMPDIR to another volume.
+
+has.scripts = script=$$(mktemp) && trap 'rm -f "$$script"' EXIT && chmod +x "$$script" && "$$script"
+lacks.scripts = The tests need to write and run scripts in $(TEMPORARY): set TMPDIR to a directory that allows that.
+
+has.linters = cargo clippy --version && cargo fmt --version
+lacks.linters = This target needs clippy and rustfmt: run 'rustup component add clippy rustfmt'.
+
+has.patch = type patch
+lacks.patch = This target needs the program patch, which is not in PATH.
+
+has.namespaces = unshare --map-root-user --mount true
+lacks.namespaces = This target needs Linux with user namespaces, and unshare (util-linux).
+
+has.bridges = unshare --map-root-user --net ip link add switch type bridge
+lacks.bridges = This target needs network namespaces with bridges, and ip (iproute2).
+
+# Prometheus for the alerts, and what the features gssapi and fuzz need to compile.
+PACKAGES := prometheus libkrb5-dev libclang-dev g++ patch
+has.packages = { type prometheus promtool krb5-config c++ patch && /sbin/ldconfig -p | grep libclang; } \
+  || { [[ $$EUID == 0 ]] && apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -qqy --no-install-recommends $(PACKAGES); }
+lacks.packages = This target needs these Debian packages, which it installs only as root: $(PACKAGES).
+
+has.kubernetes = type etcd kube-apiserver kubectl \
+  || micromamba create -qy -p target/kubernetes -c conda-forge etcd kubernetes-server kubernetes-client
+lacks.kubernetes = This target needs etcd, kube-apiserver and kubectl, or micromamba to fetch them.
+
+has.pyyaml = python3 -c 'import yaml'
+lacks.pyyaml = This target needs the Python package PyYAML.
+
+has.node = type node npm
+lacks.node = This target needs Node.js 20 or newer, with node and npm in PATH.
+
+has.valgrind = type valgrind callgrind_control
+lacks.valgrind = This target needs Valgrind: valgrind is not in PATH.
+
+has.cargo-audit = cargo audit --version
+lacks.cargo-audit = This target needs cargo-audit: install it with 'cargo install --locked cargo-audit'.
+
+has.cargo-mutants = cargo mutants --version
+lacks.cargo-mutants = This target needs cargo-mutants: install it with 'cargo install --locked cargo-mutants'.
+
+check = $(if $(has.$(1)),,$(error needs/$(1) is not defined)) \
+  ( $(has.$(1)) ) &>/dev/null || { echo "$(lacks.$(1))" >&2; code=1; };
+
+needs/%:
+	@code=0; $(foreach name,$(subst +, ,$*),$(call check,$(name))) exit $$code
