@@ -9,7 +9,7 @@ use super::beliefs::{Disagreement, Subject};
 use super::compared::Compared;
 use super::number;
 use super::workload::{BROKERS, LASTING, Workload};
-use crate::harness::{Kind, release, within};
+use crate::harness::{Kind, release, comes_true};
 
 const REQUESTS: u64 = 2_000;
 /// After so many requests, the brokers are compared with the controller.
@@ -35,7 +35,7 @@ fn send(cluster: &mut Compared, workload: &mut Workload, is_forwarded: bool, end
 fn lasting_disagreements(cluster: &mut Compared) -> Vec<Disagreement> {
     cluster.until_applied();
     let mut lasting = Vec::new();
-    within(SETTLING, || {
+    comes_true(SETTLING, || {
         lasting = cluster.disagreements();
         lasting.is_empty()
     });

@@ -1,5 +1,5 @@
-//! Three or five voters and three Java brokers with a producer, in rounds of random
-//! faults that last. After each round, all faults end and the cluster must recover.
+//! Three or five voters and three Java brokers with a producer, in rounds of random faults that
+//! last. After each round, all faults end and the cluster must recover.
 
 use std::collections::BTreeMap;
 use std::thread;
@@ -12,7 +12,7 @@ use super::fault::{self, Health};
 use super::judge::{DETECTION, Truth, shared_epochs};
 use super::plan::{BrokerFault, Plan, Round};
 use super::{leader_first, number};
-use crate::harness::{Builder, Ended, Kind, kraftd, now, run, within};
+use crate::harness::{Builder, Ended, Kind, comes_true, hold, kraftd, now, run, within};
 use crate::quorum::messages::producing::{BROKERS, Producing, TIMEOUT};
 
 /// After this time, the next seed gets a new cluster.
@@ -127,7 +127,7 @@ impl<'a> Run<'a> {
         };
         let first_fault = self.begin(&round);
         let start = now();
-        within(DETECTION, || false);
+        hold(DETECTION);
         // A write, then the answers in the state that follows it.
         if let Some(limit) = truth.pause_max() {
             let from = now();
@@ -256,7 +256,7 @@ impl<'a> Run<'a> {
         let (from, ports) = (now(), self.http_ports());
         let (voter, port) = ports[0];
         let mut problem = String::new();
-        let has_recovered = within(TIMEOUT, || {
+        let has_recovered = comes_true(TIMEOUT, || {
             // A broker that is down can always stop, so a second one shows that all are back.
             let stops = [voter, BROKERS[0], BROKERS[1]]
                 .map(|id| (port, format!("/api/v1/can-stop?node={id}")));

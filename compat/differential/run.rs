@@ -31,8 +31,9 @@ const EXTRA_CONTROLLER: i32 = 3999;
 /// The node id of both controllers.
 const CONTROLLER: i32 = 1;
 
-/// DescribeAcls, DescribeConfigs and DescribeCluster respond with published metadata, which may lag
-/// behind the last response: they are repeated.
+/// DescribeAcls, DescribeConfigs and DescribeCluster respond with published metadata. In the Java
+/// controller, that may lag behind the last response, so it is asked again. kraftd publishes before
+/// it responds, so its first response counts.
 const READS: [i16; 3] = [29, 32, 60];
 /// RenewDelegationToken and ExpireDelegationToken.
 const TOKENS: [i16; 2] = [39, 40];
@@ -219,7 +220,7 @@ impl Run {
         self.started = now();
     }
 
-    /// Waits until both authorizers have loaded the ACLs.
+    /// Waits until Java's authorizer has loaded the ACLs. That of kraftd must have them already.
     fn settle_acls(&mut self) {
         let all = DescribeAclsRequest::default()
             .with_resource_type_filter(ANY)
@@ -236,22 +237,18 @@ impl Run {
         };
         let body = step.body(None).expect("a valid request");
         let count = self.generator.image.acls().by_id().len();
+        let loaded_by_kraftd = acl_count(&self.kraftd.again(&step, &body));
+        // `COMPAT_CONTROLLER=java` puts a Java controller on this side, too.
+        if Kind::under_test() == Kind::Kraftd {
+            assert_eq!(loaded_by_kraftd, count, "ACLs after kraftd's response");
+        }
+
         let mut timeout = Timeout::new(Duration::from_secs(60));
-        while !self.both_have(count, &step, &body) {
+        while acl_count(&self.java.again(&step, &body)) != count {
             assert!(timeout.lasts(), "{count} entries are not published");
             thread::park_timeout(READS_APART);
             self.write_record();
         }
-    }
-
-    fn both_have(&mut self, count: usize, step: &Step, body: &[u8]) -> bool {
-        let sides = &mut [&mut self.java, &mut self.kraftd].into_iter();
-        sides.all(|side| {
-            let response = side.again(step, body);
-            let resources = response["resources"].as_array().into_iter().flatten();
-            let lists = resources.map(|it| it["acls"].as_array().map_or(0, Vec::len));
-            lists.sum::<usize>() == count
-        })
     }
 
     /// Repeats a request about a token until Java's controller knows the token: it looks up tokens
@@ -398,7 +395,8 @@ impl Run {
             thread::park_timeout(READS_APART);
             self.write_record();
             java = self.java.again(step, &to_java);
-            kraftd = self.kraftd.again(step, &to_kraftd);
+            omit_extra_controller(&mut java);
+            omit_extra_controller(&mut kraftd);
             mismatches = self.bindings.differences(&java, &kraftd);
         }
         let theirs = self.java.new_records();
@@ -580,4 +578,19 @@ fn shortened(text: &str) -> String {
 fn is_own_registration(logged: &Logged) -> bool {
     let record = &logged.record.record;
     matches!(record, Record::RegisterController(it) if it.controller_id == CONTROLLER)
+}
+
+/// The number of ACLs in a response to DescribeAcls.
+fn acl_count(response: &Value) -> usize {
+    let resources = response["resources"].as_array().into_iter().flatten();
+    let lists = resources.map(|resource| resource["acls"].as_array().map_or(0, Vec::len));
+    lists.sum()
+}
+
+/// A repeated DescribeCluster can list the controller that `write_record` has registered since the
+/// first response of kraftd.
+fn omit_extra_controller(response: &mut Value) {
+    if let Some(Value::Array(nodes)) = response.get_mut("brokers") {
+        nodes.retain(|node| node["broker_id"] != EXTRA_CONTROLLER);
+    }
 }

@@ -50,7 +50,7 @@ pub(crate) use ports::free_port;
 pub(crate) use process::{Ended, Server, hold, run};
 pub(crate) use scenes::{Report, Scenes, load_average};
 pub(crate) use timeout::{Timeout, now};
-pub(crate) use wait::{until, until_connects, until_ok, within};
+pub(crate) use wait::{comes_true, until, until_connects, until_ok, within};
 
 /// Whether the long form is requested: by `COMPAT=full`, or by `STRIMZI=full`.
 pub(crate) fn is_full() -> bool {

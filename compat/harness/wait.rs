@@ -28,7 +28,20 @@ pub(crate) fn until_ok<E: std::fmt::Display>(
     }
 }
 
-/// Polls until the condition holds; false if it does not within the limit.
+/// Like [`until`], but returns false where that would fail the test.
+pub(crate) fn comes_true(limit: Duration, mut condition: impl FnMut() -> bool) -> bool {
+    let mut timeout = Timeout::new(limit);
+    while !condition() {
+        if !timeout.lasts() {
+            return false;
+        }
+        thread::park_timeout(Duration::from_millis(100));
+    }
+    true
+}
+
+/// The same with a limit that a busy machine does not extend: for a measurement, or for a fault
+/// that lasts for a given time at most.
 pub(crate) fn within(limit: Duration, mut condition: impl FnMut() -> bool) -> bool {
     let start = now();
     while !condition() {

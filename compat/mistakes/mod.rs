@@ -26,7 +26,7 @@ fn play(voters: Voters, mistake: Mistake, logged: &str) -> Vec<Remedy> {
     stage.play();
     stage[ODD].until_says(logged);
     let (own, java) = (
-        Outcome::watch(&mut stage, WATCH / 4),
+        Outcome::awaited(&mut stage, WATCH / 4),
         recorded()[&scene.to_string()],
     );
     assert!(

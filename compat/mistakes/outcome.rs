@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::hosts::{BROKER, VOTERS};
 use super::stage::{ORDERS, Stage, slowly};
-use crate::harness::{now, release, within};
+use crate::harness::{comes_true, hold, now, release, within};
 
 /// Twice the time in which a voter with another history decides whether the quorum stops.
 pub(super) const WATCH: Duration = Duration::from_secs(20);
@@ -16,6 +16,7 @@ pub(super) const WATCH: Duration = Duration::from_secs(20);
 const GAP_MAX: Duration = Duration::from_secs(2);
 /// Pauses that differ by one failover are equal: a fetch timeout and up to two elections.
 const FAILOVER_SECONDS: u64 = 6;
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// A broker that has ended needs a start, and the end of its old session.
 const BROKER_TIMEOUT: Duration = Duration::from_secs(40);
 
@@ -51,17 +52,38 @@ impl Outcome {
         );
         pause += as_pause(moved.elapsed());
         let leader = leader.filter(|_| moved.elapsed().as_secs() < FAILOVER_SECONDS);
-        let mut may_restart = true;
-        let broker_follows = leader.is_some()
-            && within(
-                BROKER_TIMEOUT,
-                slowly(|| {
-                    if !stage.runs(BROKER) && std::mem::take(&mut may_restart) {
-                        stage.boot(BROKER);
-                    }
-                    stage.try_write("after", BROKER)
-                }),
-            );
+        let broker_follows = leader.is_some() && within(BROKER_TIMEOUT, write_to_broker(stage));
+        Self::new(stage, leader, broker_follows, pause)
+    }
+
+    /// The facts of [`Self::watch`] for a scene beside other tests. It judges no time: after the
+    /// watch, it waits for one more commit and for the broker, as long as a busy machine needs.
+    pub(super) fn awaited(stage: &mut Stage, duration: Duration) -> Self {
+        // The mistake needs this time to do its harm.
+        hold(duration);
+
+        let mut first_seen = None;
+        let mut leader = None;
+        comes_true(
+            COMMIT_TIMEOUT,
+            slowly(|| {
+                // A leader does not know the high watermark until it has committed a record.
+                if let Some(view) = stage.leader_view()
+                    && view.high_watermark >= 0
+                    && view.high_watermark > *first_seen.get_or_insert(view.high_watermark)
+                {
+                    leader = Some(view.leader);
+                }
+                leader.is_some()
+            }),
+        );
+
+        let broker_follows = leader.is_some() && comes_true(BROKER_TIMEOUT, write_to_broker(stage));
+        Self::new(stage, leader, broker_follows, Duration::ZERO)
+    }
+
+    /// `leader` is the voter that commits, if there is one.
+    fn new(stage: &mut Stage, leader: Option<i32>, broker_follows: bool, pause: Duration) -> Self {
         let logs = leader.map_or_else(|| VOTERS.to_vec(), |id| vec![id]);
         Self {
             keeps_topic: stage.never_had_orders
@@ -86,6 +108,17 @@ impl Outcome {
         };
         self.facts().cmp(&java.facts()).then(by_pause)
     }
+}
+
+/// The condition that the broker takes a message for a new topic. It starts an ended broker once.
+fn write_to_broker(stage: &mut Stage) -> impl FnMut() -> bool {
+    let mut may_restart = true;
+    slowly(move || {
+        if !stage.runs(BROKER) && std::mem::take(&mut may_restart) {
+            stage.boot(BROKER);
+        }
+        stage.try_write("after", BROKER)
+    })
 }
 
 impl fmt::Display for Outcome {

@@ -10,7 +10,7 @@ use super::play::copy;
 use super::requests;
 use super::scene::{Cast, Mistake, Plot};
 use super::stage::{ORDERS, OTHER, Stage, until};
-use crate::harness::{Voters, kraftd, release, run, run_java, within};
+use crate::harness::{Voters, hold, kraftd, release, run, run_java};
 
 /// The operator acts only on a finding that outlasts an election.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -84,7 +84,7 @@ impl<'a> Operator<'a> {
             if look > 0 {
                 operator.stage.kill(CLONE);
             }
-            within(PAUSE, || false);
+            hold(PAUSE);
         }
         panic!(
             "after {:?}, this remains: {}",

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::faulty::{Access, Fault, Faulty, TIMEOUT, TOPIC, VICTIM, WITNESS};
 use super::load::{BOTH_ACKS, CROWD, Load, ONE, Producers};
 use super::scene::{Scene, last};
-use crate::harness::{Ended, Kind, hold, kraftd, now, release, run, until, until_ok, within};
+use crate::harness::{Ended, Kind, hold, kraftd, now, release, run, until, until_ok};
 
 pub(super) fn scenes() -> Vec<Scene> {
     let mut scenes = Vec::new();
@@ -54,10 +54,7 @@ pub(super) fn scenes() -> Vec<Scene> {
 fn until_moved(cluster: &mut Faulty, fault: Fault) -> Duration {
     let start = now();
     cluster.inject(VICTIM, fault);
-    assert!(
-        within(TIMEOUT, || cluster.have_leaders_moved()),
-        "the leaders stay"
-    );
+    until("other leaders", TIMEOUT, || cluster.have_leaders_moved());
     start.elapsed()
 }
 

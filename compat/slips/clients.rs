@@ -74,7 +74,7 @@ impl Trial {
             return vec![format!("only the brokers {serving:?} serve")];
         }
         let mut losses = Ok(Vec::new());
-        within(APPLY_MAX, || {
+        comes_true(APPLY_MAX, || {
             losses = self.losses();
             losses.as_ref().is_ok_and(Vec::is_empty)
         });

@@ -37,13 +37,14 @@ pub(super) fn expect_culprit(cluster: &Watched, check: &str, topic: &str) {
     });
 }
 
-/// Waits until the observer and the command blame the victim. On a busy machine, another broker can
-/// be slow, too.
+/// Waits until the observer and the command blame the victim. An operator acts on the first
+/// finding, so none may blame another broker, neither before nor beside the victim.
 fn expect_blame(cluster: &Watched, check: &str) {
     for judge in [Judge::Node, Judge::Command] {
-        cluster.until_status(judge, |status| {
-            findings(status, check).any(|found| found["brokers"] == json!([VICTIM]))
-        });
+        let status = cluster.until_status(judge, |status| finding(status, check).is_some());
+        for found in findings(&status, check) {
+            assert_eq!(found["brokers"], json!([VICTIM]), "{judge:?}: {found}");
+        }
     }
 }
 

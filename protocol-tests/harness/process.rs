@@ -150,14 +150,18 @@ impl Server {
         }
     }
 
-    /// Kills it after this time, which also ends a test that blocks on one of its sockets or pipes.
+    /// Kills it after this timeout, which also ends a test that blocks on its sockets or pipes.
     pub(crate) fn limited_to(mut self, limit: Duration) -> Self {
         let (sender, dropped) = channel();
         let (name, child) = (self.name.clone(), Arc::clone(&self.child));
+        let mut timeout = Timeout::with(Some(self.pid()), limit);
         thread::spawn(move || {
-            if dropped.recv_timeout(limit) == Err(RecvTimeoutError::Timeout) {
-                eprintln!("{name} is killed after {limit:?}");
-                drop(child.lock().map(|mut child| child.kill()));
+            while dropped.recv_timeout(Duration::from_secs(1)) == Err(RecvTimeoutError::Timeout) {
+                if !timeout.lasts() {
+                    eprintln!("{name} is killed after {:.0?}", timeout.waited());
+                    drop(child.lock().map(|mut child| child.kill()));
+                    return;
+                }
             }
         });
         self.watchdog = Some(sender);

@@ -1,13 +1,15 @@
-//! The limit of a wait. A JVM on a busy machine can need minutes, so the wait goes on while one
-//! works. `compat/` uses this file too.
+//! The limit of a wait. On a busy machine, a JVM or an unoptimised kraftd can need minutes, so the
+//! wait goes on while one of them works. `compat/` uses this file too.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// A JVM works if it uses the processor for 5 % of a period. A tick has 10 ms.
+/// The programs for which tests wait.
+const SERVERS: [&str; 2] = ["java", "kraftd"];
+/// A process works if it uses the processor for 5 % of a period. A tick has 10 ms.
 const PERIOD: Duration = Duration::from_secs(5);
 const TICKS_MIN: u64 = 25;
-/// After so many times its limit a wait ends, even beside a JVM in an endless loop.
+/// After so many times its limit a wait ends, even beside a process in an endless loop.
 const LIMITS_MAX: u32 = 4;
 
 /// The processor time of each process.
@@ -21,7 +23,7 @@ pub(crate) fn now() -> Instant {
 pub(crate) struct Timeout {
     start: Instant,
     limit: Duration,
-    /// Without it, any JVM of this test program counts.
+    /// Without it, any server of this test program counts.
     pid: Option<u32>,
     /// The end of the current period after the limit, and the ticks at its start.
     period: Option<(Duration, Ticks)>,
@@ -47,7 +49,7 @@ impl Timeout {
 
     pub(crate) fn lasts(&mut self) -> bool {
         let pid = self.pid;
-        self.lasts_after(self.waited(), || children("java", pid))
+        self.lasts_after(self.waited(), || children(&SERVERS, pid))
     }
 
     fn lasts_after(&mut self, waited: Duration, read: impl FnOnce() -> Ticks) -> bool {
@@ -67,12 +69,13 @@ impl Timeout {
     }
 }
 
-/// The children of this process that run `program`. Only Linux shows them.
-fn children(program: &str, only: Option<u32>) -> Ticks {
+/// The children of this process that run one of these programs. Only Linux shows them.
+fn children(programs: &[&str], only: Option<u32>) -> Ticks {
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     let found = entries.filter_map(|entry| {
         let stat = std::fs::read_to_string(entry.path().join("stat")).ok()?;
-        let (pid, fields) = stat.split_once(&format!(" ({program}) "))?;
+        let split_at_name = |program| stat.split_once(&format!(" ({program}) "));
+        let (pid, fields) = programs.iter().find_map(split_at_name)?;
         let field = |at| fields.split(' ').nth(at)?.parse::<u64>().ok();
         let (pid, parent, user, system) = (pid.parse().ok()?, field(1)?, field(11)?, field(12)?);
         let is_wanted = parent == u64::from(std::process::id()) && only.is_none_or(|it| it == pid);
@@ -86,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn wait_goes_on_while_a_jvm_works_but_not_for_ever() {
+    fn wait_goes_on_while_a_server_works_but_not_for_ever() {
         let end = |ticks: fn(u64) -> Option<u64>| {
             let mut timeout = Timeout::new(Duration::from_secs(60));
             (0..1_000).find(|second| {
@@ -106,9 +109,9 @@ mod tests {
         let mut command = std::process::Command::new("sh");
         let mut child = command.args(["-c", "while :; do :; done"]).spawn().unwrap();
         let (pid, mut timeout) = (child.id(), Timeout::new(Duration::from_secs(90)));
-        let has_worked = || children("sh", Some(pid)).get(&pid) > Some(&1);
+        let has_worked = || children(&["kraftd", "sh"], Some(pid)).get(&pid) > Some(&1);
         while !has_worked() && timeout.lasts() {}
-        let found = (has_worked(), children("java", Some(pid)).len());
+        let found = (has_worked(), children(&SERVERS, Some(pid)).len());
         child.kill().unwrap();
         child.wait().unwrap();
         assert_eq!(found, (true, 0));

@@ -10,6 +10,7 @@ mod raft_layers;
 mod rules;
 mod samples;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -137,6 +138,26 @@ fn pure_crates_build_without_tokio_and_rustls() {
     assert_eq!(libraries("kraftd-core"), [false, false]);
     assert_eq!(libraries("kraftd-diagnosis"), [false, false]);
     assert_eq!(libraries("kraftd-shell"), [true, true]);
+}
+
+/// A test's library can turn on a feature of another one. Cargo would then compile that library and
+/// all that uses it twice: for `make run`, and for `make test`.
+#[test]
+fn tests_change_no_feature_of_a_library() {
+    let libraries = |edges: &str| {
+        let mut tree = Command::new(env!("CARGO"));
+        tree.args(["tree", "--frozen", "--prefix=none", "--format={p} {f}", "--edges", edges]);
+        let output = tree.current_dir(root()).output().expect("cargo runs");
+        assert!(output.status.success(), "{output:?}");
+        let text = String::from_utf8_lossy(&output.stdout).replace(" (*)", "");
+        BTreeSet::from_iter(text.lines().map(str::to_owned))
+    };
+    let for_run = libraries("normal,build");
+    let for_tests = libraries("normal,build,dev");
+
+    let changed = Vec::from_iter(for_run.difference(&for_tests));
+    assert!(!for_run.is_empty());
+    assert!(changed.is_empty(), "name the tests' features in Cargo.toml: {changed:?}");
 }
 
 #[test]

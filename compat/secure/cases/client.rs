@@ -19,9 +19,10 @@ use super::scram::Scram;
 use crate::harness::tls::{Clients, alert};
 use crate::harness::{call, now, read_frame};
 
-/// The timeout of a response, including its delay.
+/// The timeout of a response with its delay, and of an expected close. It must end before kraftd
+/// closes a connection for its slow handshake, after 15 s.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How long to wait for the server to close a connection.
+/// How long a connection that should stay open is watched.
 const OPEN: Duration = Duration::from_millis(400);
 /// A response that takes this long counts as delayed.
 pub(super) const LATE: Duration = Duration::from_millis(950);
@@ -37,7 +38,7 @@ pub(super) struct Client<'a> {
 
 /// Runs steps (`versions; handshake PLAIN; ...`) on a new connection. Returns their results,
 /// whether the last response was delayed, and whether the connection is still open.
-pub(super) fn play(port: u16, steps: &str, clients: &Clients) -> String {
+pub(super) fn play(port: u16, steps: &str, expects_close: bool, clients: &Clients) -> String {
     let tcp = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).expect("it listens");
     tcp.set_read_timeout(Some(TIMEOUT)).expect("a time-out");
     let stream = Box::new(tcp.try_clone().expect("open"));
@@ -53,7 +54,7 @@ pub(super) fn play(port: u16, steps: &str, clients: &Clients) -> String {
         let words: Vec<&str> = step.split(' ').collect();
         results.push(client.step(&words).unwrap_or_else(|e| failure(&e)));
     }
-    let end = client.end(start);
+    let end = client.end(start, if expects_close { TIMEOUT } else { OPEN });
     format!("{}; {end}", results.join("; "))
 }
 
@@ -141,9 +142,9 @@ impl Client<'_> {
     }
 
     /// Whether the last answer was late, and whether the connection is open after it.
-    fn end(mut self, start: Instant) -> String {
+    fn end(mut self, start: Instant, watch: Duration) -> String {
         let took = start.elapsed();
-        self.tcp.set_read_timeout(Some(OPEN)).expect("a time-out");
+        self.tcp.set_read_timeout(Some(watch)).expect("a time-out");
         let is_open = match self.stream.read(&mut [0; 64]) {
             Ok(0) => false,
             Ok(_) => return "more than an answer".to_owned(),

@@ -19,9 +19,9 @@ use crate::harness::{Kind, Timeout};
 
 /// Cases that run at once: most of their time is a delay.
 const AT_ONCE: usize = 12;
-/// A busy machine can end a session early.
-const TRIES: usize = 3;
-/// It can also make an answer late, so such a case is repeated for this long.
+/// The listener whose sessions last 3 s.
+const SESSION_LISTENER: &str = "SESSION";
+/// A busy machine can make the right answer late, so such a case is repeated for this long.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Answers of kraftd that are meant to differ, by case.
@@ -52,9 +52,13 @@ fn logins_are_answered_as_by_javas_controller() {
     let cases: Vec<Case<'_>> = text.lines().filter_map(Case::parse).collect();
     let node = Node::start(kind);
     let is_recording = std::env::var("SECURE_CASES").as_deref() == Ok("record");
-    let answers = play_all(&node, &cases, |case, answer| {
-        is_recording || answer == case.expected(kind)
-    });
+
+    // Sessions expire, so their cases do not wait for the processor behind the SCRAM and TLS cases.
+    let (with_session, others): (Vec<_>, Vec<_>) =
+        cases.iter().partition(|case| case.listener == SESSION_LISTENER);
+    let mut answers = play_all(&node, &others, kind);
+    answers.extend(play_all(&node, &with_session, kind));
+
     if is_recording {
         assert_ne!(kind, Kind::Kraftd, "fixtures are recorded from Java");
         fs::write(&table, filled_in(&text, &answers)).expect("a writable checkout");
@@ -120,30 +124,22 @@ fn filled_in(text: &str, answers: &BTreeMap<&str, String>) -> String {
     text.lines().map(line).collect()
 }
 
-/// Plays each case until its answer is accepted.
-fn play_all<'a>(
-    node: &Node,
-    cases: &[Case<'a>],
-    is_accepted: impl Fn(&Case<'a>, &str) -> bool + Sync,
-) -> BTreeMap<&'a str, String> {
+/// Returns the answer to each case, by its name.
+fn play_all<'a>(node: &Node, cases: &[&Case<'a>], kind: Kind) -> BTreeMap<&'a str, String> {
     let clients = Clients::new(node.path("").as_path());
-    let (pending, answers) = (Mutex::new(cases.iter()), Mutex::new(BTreeMap::new()));
+    let pending = Mutex::new(cases.iter());
+    let answers = Mutex::new(BTreeMap::new());
+
     let work = || {
         loop {
             let next = pending.lock().expect("no player panics").next();
             let Some(case) = next else { return };
-            let mut answer = String::new();
-            let mut timeout = Timeout::new(TIMEOUT);
-            for tries in 1.. {
-                answer = play(node.port(case.listener), case.steps, &clients);
-                let on_time = answer.strip_suffix(", late");
-                let waits = on_time.is_some_and(|it| is_accepted(case, it)) && timeout.lasts();
-                if is_accepted(case, &answer) || (tries >= TRIES && !waits) {
-                    break;
-                }
-            }
-            let mut answers = answers.lock().expect("no player panics");
-            answers.insert(case.name, answer);
+
+            let expected = case.expected(kind);
+            let expects_close = expected.contains("; closed");
+            let port = node.port(case.listener);
+            let answer = answer_on_time(expected, || play(port, case.steps, expects_close, &clients));
+            answers.lock().expect("no player panics").insert(case.name, answer);
         }
     };
     thread::scope(|scope| {
@@ -151,5 +147,33 @@ fn play_all<'a>(
             scope.spawn(work);
         }
     });
+
     answers.into_inner().expect("no player panics")
+}
+
+/// Plays a case again only if its answer was right in all but an unexpected delay. A busy machine
+/// causes such delays, but neither a wrong result nor the lack of a delay.
+fn answer_on_time(expected: &str, mut play_case: impl FnMut() -> String) -> String {
+    let mut timeout = Timeout::new(TIMEOUT);
+    loop {
+        let answer = play_case();
+        let is_only_late = answer.strip_suffix(", late") == Some(expected);
+        if !is_only_late || !timeout.lasts() {
+            return answer;
+        }
+    }
+}
+
+#[runs::in_ci]
+fn only_a_right_answer_that_is_late_is_played_again() {
+    let result_of = |expected, answers: [&str; 2]| {
+        let mut answers = answers.into_iter();
+        answer_on_time(expected, || answers.next().expect("at most two plays").to_owned())
+    };
+    let denied = "58; closed, late";
+
+    assert_eq!(result_of("0; open", ["0; open, late", "0; open"]), "0; open");
+    assert_eq!(result_of(denied, ["0; open", denied]), "0; open");
+    assert_eq!(result_of(denied, ["0; open, late", denied]), "0; open, late");
+    assert_eq!(result_of(denied, ["58; closed", denied]), "58; closed");
 }

@@ -1,31 +1,33 @@
 //! A node keeps a problem that comes and goes, although no request has seen it.
 
-use std::time::Duration;
+use super::client::Client;
+use super::{READY, add_broker, create};
+use crate::harness::controller::Kraftd;
+use crate::harness::program::serve;
 
-use super::{add_broker, create, start};
-use crate::harness::process::{WAIT_MAX, hold, poll};
-
-/// Longer than the interval in which a node looks for problems.
-const PHASE: Duration = Duration::from_millis(2_500);
+/// The logger that tells what the node has found whenever it looks for problems.
+const LOGGERS: &str = "info,kraftd::http=debug";
 
 #[test]
 fn broker_that_is_fenced_again_stays_in_the_api_the_metrics_and_the_page() {
-    let (kraftd, client) = start("");
+    let (client, listener) = Client::new("");
+    let node = Kraftd::start(&[&listener, "broker.session.timeout.ms=600000"]).stop();
+    let server = serve(node.start().env("RUST_LOG", LOGGERS));
+    let kraftd = Kraftd { server, node };
+    client.await_text("/readyz", READY);
     let heartbeat = add_broker(&kraftd, "a");
     create(&kraftd, ["t"]);
 
-    let status = poll(WAIT_MAX, || {
-        for wants_fence in [true, false] {
-            kraftd.call(1, &heartbeat.clone().with_want_fence(wants_fence));
-            hold(PHASE);
-        }
-        let status = client.get("/api/v1/status").json();
-        status["findings"][0]["absentSince"]
-            .is_string()
-            .then_some(status)
-    });
+    // Each state lasts until the node has seen it.
+    for _ in 0..2 {
+        kraftd.call(1, &heartbeat.clone().with_want_fence(true));
+        kraftd.await_line("problems: [broker-down");
+        kraftd.call(1, &heartbeat);
+        kraftd.await_line("problems: []");
+    }
 
-    let status = status.expect("the node keeps the finding");
+    let status = client.get("/api/v1/status").json();
+    assert!(status["findings"][0]["absentSince"].is_string(), "{status}");
     assert_eq!(status["brokers"]["fenced"], 0);
     assert_eq!(status["verdict"], "critical");
     assert_eq!(status["findings"][0]["check"], "broker-down");

@@ -274,6 +274,11 @@ impl Reader {
         let subject = seen.subject();
         let verdict = diagnose(&subject, acceptance);
         lock(&self.recurrences).note(&subject, &verdict);
+
+        tracing::debug!(
+            "The periodic diagnosis has found these problems: [{}]",
+            Vec::from_iter(verdict.problems().map(|problem| problem.check.name())).join(", ")
+        );
         start.elapsed()
     }
 

@@ -19,7 +19,7 @@ use super::client::Client;
 use crate::harness::controller::{AUTHORIZER, Kraftd};
 use crate::harness::node::{CLUSTER, HOST, Node, static_voters};
 use crate::harness::ports::free_port;
-use crate::harness::process::{WAIT_MAX, poll};
+use crate::harness::process::{WAIT_MAX, hold, poll};
 use crate::harness::program::output;
 use crate::harness::requests::{call, fetch};
 use crate::tidy::root;
@@ -213,7 +213,7 @@ impl Stage {
     }
 
     fn record(&self, questions: &[&str]) -> String {
-        poll(STEADY, || None::<()>);
+        hold(STEADY);
         let answers = questions.iter();
         String::from_iter(answers.map(|it| format!("{MARK}{it}\n{}", self.answer(it))))
     }
