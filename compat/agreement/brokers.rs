@@ -9,7 +9,7 @@ use super::beliefs::{Disagreement, Subject};
 use super::compared::Compared;
 use super::number;
 use super::workload::{BROKERS, LASTING, Workload};
-use crate::harness::{Kind, release, comes_true};
+use crate::harness::{Kind, comes_true, release};
 
 const REQUESTS: u64 = 2_000;
 /// After so many requests, the brokers are compared with the controller.

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::harness::{
     BROKER, Builder, Cluster, Driver, Kind, Voters, call, connect, extends_cluster, finding,
-    findings, free_port, items, kraftd, mentions, release, run, until_ok,
+    findings, free_port, items, kraftd, mentions, phrase, release, run, until_ok,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -214,7 +214,8 @@ impl Guarded {
 
     fn lose_nodes(&mut self) {
         // The notes of a plan have no keys.
-        let warns = |notes: &str| notes.contains("topics that this principal may not describe");
+        let warns =
+            |notes: &str| notes.contains(phrase("topics that this principal may not describe"));
         let words = "plan --topic single --replication-factor 2";
         let plan = self.as_reader(words, 0, |_, notes| warns(notes));
         let lists = items(&plan["partitions"]).map(|partition| &partition["replicas"]);
@@ -258,7 +259,7 @@ impl Guarded {
         });
         let words = "plan --topic orders --replication-factor 1";
         self.as_reader(words, 0, |_, notes| {
-            notes.contains("reassignments are unknown")
+            notes.contains(phrase("reassignments are unknown"))
         });
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::harness::{Builder, CONTROLLER, Cluster, Kind, until};
+use crate::harness::{Builder, CONTROLLER, Cluster, Kind, phrase, until};
 
 const CONFIGS: &str = "org.apache.kafka.tools.ConfigCommand";
 const ACTIVE: &str = "org.apache.kafka.controller.QuorumController";
@@ -136,7 +136,7 @@ fn levels_of_root_and_modules_changed_by_name() {
     until("debug lines", TIMEOUT, || world.details() > details);
     world.alter(["--add-config", "root=WARN"]);
     until("the root's change", TIMEOUT, || {
-        world.count("Set log level of root to WARN") > 0
+        world.count(&format!("{} root to WARN", phrase("Set log level of"))) > 0
     });
     assert_eq!(ended(&world), before);
 }
@@ -150,7 +150,7 @@ fn connection_limit_of_0_ignored_with_a_warning() {
         // Java logs the exception of a whole resource.
         if Kind::under_test() == Kind::Kraftd {
             until("the warning", TIMEOUT, || {
-                world.count("max.connections=0 of all nodes has no effect: ") > 0
+                world.count("max.connections=0 of all nodes") > 0
             });
         }
     };

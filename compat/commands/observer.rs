@@ -18,7 +18,7 @@ use serde_json::Value;
 use crate::harness::security::Protocol;
 use crate::harness::{
     Builder, Cluster, Kind, Release, Server, Timeout, Voters, call, connect, free_port, http_get,
-    kraftd, now, registration, rows, run, until,
+    kraftd, now, phrase, registration, rows, run, until,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -127,7 +127,7 @@ impl Scene {
             .arg(format!("--bootstrap-controller=localhost:{leader}"))
             .arg(format!("--http=127.0.0.1:{}", self.http));
         let mut observer = Server::start("observer", &mut command);
-        observer.until_says("Printing the changes");
+        observer.until_says(phrase("Printing the changes"));
         observer
     }
 

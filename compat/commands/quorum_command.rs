@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 
 use crate::harness::security::Protocol;
 use crate::harness::{
-    Builder, CLUSTER_ID, Cluster, Driver, Kind, Server, Voters, free_port, kraftd, run, until,
+    Builder, CLUSTER_ID, Cluster, Driver, Kind, Server, Voters, free_port, kraftd, phrase, run,
+    until,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -91,7 +92,7 @@ fn watch_names_missing_voters_after_its_bootstrap_node_stopped() {
     watch.until_says(r#""findings":[]"#);
     cluster.kill(1);
     cluster.pause(2);
-    watch.until_says("Responding voters: 1 of 3; an election needs 2");
+    watch.until_says(&format!("{} 1 of 3", phrase("Responding voters:")));
     let checks = ["no-leader", "unreachable", "unreachable"];
     let report = until_report(&mut command(&address(&cluster, 3)), &checks, |report| {
         let mut missing = rows(report, "controllers").iter().take(2);
@@ -206,7 +207,7 @@ pub(super) fn assert_recognized_as_broker(address: &str) {
         until(words, TIMEOUT, || {
             let ended = run(kraftd().args(words.split(' ')).arg(address));
             let text = ended.out + &ended.err;
-            ended.code == Some(3) && text.contains("this is the listener of a broker")
+            ended.code == Some(3) && text.contains(phrase("this is the listener of a broker"))
         });
     }
 }

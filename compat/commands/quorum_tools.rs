@@ -5,7 +5,7 @@ use std::fs;
 use std::time::Duration;
 
 use crate::harness::normal::{Normal, difference};
-use crate::harness::{BROKER, Builder, Cluster, Driver, Kind, Voters, rows, until};
+use crate::harness::{BROKER, Builder, Cluster, Driver, Kind, Voters, phrase, rows, until};
 
 const QUORUM: &str = "org.apache.kafka.tools.MetadataQuorumCommand";
 const FEATURES: &str = "org.apache.kafka.tools.FeatureCommand";
@@ -244,8 +244,12 @@ fn broker_is_rejected_as_a_voter() {
     let (controller, broker) = (cluster.controller_addresses(), cluster.bootstrap());
     let broker_dir = cluster.log_dir(100);
     for (id, address, reason) in [
-        (100, &controller, "is registered as a broker"),
-        (7, &broker, "its endpoint is not a controller listener"),
+        (100, &controller, phrase("is registered as a broker")),
+        (
+            7,
+            &broker,
+            phrase("its endpoint is not a controller listener"),
+        ),
     ] {
         let file = cluster.path("mistake.properties");
         let text = format!(

@@ -12,12 +12,12 @@ use serde_json::Value;
 use super::cluster::{DEFAULT_SESSION, builder};
 use crate::harness::gate::Gate;
 use crate::harness::{
-    CONTROLLER, Cluster, Kind, OLDEST, Release, Row, Scenes, Timeout, call, connect, hold, release,
-    run, until,
+    CONTROLLER, Cluster, Kind, OLDEST, Release, Row, Scenes, Timeout, call, connect, hold, phrase,
+    release, run, until,
 };
 
 const BROKERS: [i32; 3] = [2, 3, 4];
-const CRASHED: &str = "it has crashed";
+const CRASHED: &str = phrase("it has crashed");
 
 fn prepare(kind: Kind, release: Release) -> Cluster {
     builder(kind, &[])

@@ -7,8 +7,8 @@ use regex::Regex;
 use rustix::process::Signal;
 
 use super::cluster::{DEFAULT_SESSION, builder};
-use super::status::{CONFIGS, eventually};
-use crate::harness::{Cluster, Kind, Row, until};
+use super::status::{CONFIGS, eventually, status};
+use crate::harness::{Cluster, Kind, Row, finding, mentions, phrase, until};
 
 const BROKERS: [i32; 3] = [2, 3, 4];
 const ROUNDS: usize = 3;
@@ -23,12 +23,14 @@ fn set_limit(cluster: &mut Cluster, ms: u32) {
 pub(super) fn hold_and_release(cluster: &mut Cluster, waiting: i32, stopped: i32) {
     set_limit(cluster, 120_000);
     cluster[waiting].signal(Signal::TERM);
-    let sentence = format!(
-        "broker {waiting} waits up to 2 min for broker {stopped}: a-0 would reject acks=all."
-    );
     eventually(|| {
-        let text = cluster.kraftd(&["status"]).out;
-        text.contains(&sentence).then_some(()).ok_or(text)
+        let document = status(cluster, &[]);
+        let is_held = finding(&document, "shutdown-held").is_some_and(|held| {
+            held["brokers"][0] == waiting
+                && mentions(&held["text"], &format!("broker {stopped}"))
+                && mentions(&held["text"], "a-0")
+        });
+        is_held.then_some(()).ok_or_else(|| document.to_string())
     });
     let address = cluster.address(waiting);
     (cluster.driver).job(&["produce", &address, "a", "40", "idempotent"]);
@@ -37,11 +39,11 @@ pub(super) fn hold_and_release(cluster: &mut Cluster, waiting: i32, stopped: i32
     cluster[waiting].until_ends();
     assert!(cluster.kraftd(&["status"]).out.contains("[guard-off]"));
     for (entity, value, why) in [
-        ("--entity-default", "-1", "it must be"),
+        ("--entity-default", "-1", phrase("it must be")),
         (
             "--entity-name=1",
             "5",
-            "it can only be set as a cluster-wide default",
+            phrase("it can only be set as a cluster-wide default"),
         ),
     ] {
         let words = format!(

@@ -5,7 +5,7 @@ use rustix::process::Signal;
 
 use super::cluster::builder;
 use super::status::{CONFIGS, eventually, status};
-use crate::harness::{CONTROLLER, Cluster, Kind, Row, rows};
+use crate::harness::{CONTROLLER, Cluster, Kind, Row, phrase, rows};
 
 /// A default of all brokers, with Kafka's tool.
 fn set_default(cluster: &mut Cluster, change: &str) {
@@ -81,7 +81,12 @@ fn crash_new_disk_demotion_and_limits() {
     });
     cluster.kill(2);
     cluster.until_rows("2 is fenced at once", "pair", |it| it.isr == [3]);
-    assert_eq!(cluster[CONTROLLER].lines_with("it has crashed").len(), 1);
+    assert_eq!(
+        cluster[CONTROLLER]
+            .lines_with(phrase("it has crashed"))
+            .len(),
+        1
+    );
     cluster.start(2);
     cluster.until_rows(
         "leadership returns without the periodic check",

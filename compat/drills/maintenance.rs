@@ -12,7 +12,7 @@ use super::REASSIGN;
 use super::cluster::builder;
 use super::guard;
 use super::status::eventually;
-use crate::harness::{Cluster, Kind, Row, Server, is_full, kraftd};
+use crate::harness::{Cluster, Kind, Row, Server, is_full, kraftd, phrase};
 
 /// Name, number of replicas, and `min.insync.replicas`.
 const TOPICS: [(&str, usize, usize); 5] = [
@@ -74,7 +74,7 @@ fn wait_outlasts_a_quick_restart_of_the_bootstrap_broker() {
         .args(["--bootstrap-server", &cluster.address(2)])
         .args(["--bootstrap-controller", &cluster.controller_addresses()]);
     let mut waiting = Server::start("can-stop", &mut command);
-    waiting.until_says("Wait for broker 2");
+    waiting.until_says(&format!("{} 2", phrase("Wait for broker")));
     cluster.start(2);
     assert_eq!(waiting.until_ends().code(), Some(0));
 }

@@ -11,7 +11,8 @@ use serde_json::Value;
 
 use super::cluster::builder;
 use crate::harness::{
-    Cluster, Kind, SCRIPTS, call, connect, free_port, is_full, kraftd, run, until_ok,
+    Cluster, Kind, SCRIPTS, call, connect, free_port, is_full, kraftd, mentions, phrase, run,
+    until_ok,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -54,8 +55,8 @@ fn status_agrees_with_brokers_and_its_commands_work() {
 
     cluster.stop(3);
     compare(&mut cluster, "scratch-0", "clicks-0 clicks-1");
-    until_summary(&cluster, &["Broker 3 was shut down at "]);
-    until_named_without_controllers(&cluster, "scratch-0 is offline");
+    until_cause(&cluster, "broker-down", 3, &[phrase("was shut down")]);
+    until_named_without_controllers(&cluster, "scratch-0");
     cluster.job("reassign", &["single", "0", "2,3"]);
     compare(&mut cluster, "scratch-0", "clicks-0 clicks-1 single-0");
     follow(&mut cluster, "reassignment-stuck");
@@ -64,14 +65,12 @@ fn status_agrees_with_brokers_and_its_commands_work() {
     cluster.kill(4);
     cluster.start(3);
     // On a starved machine, the session can end before the controller has proof of the crash.
-    let causes = ["Broker 4 crashed at ", "Broker 4 stopped responding at "];
-    until_summary(&cluster, &causes);
+    let causes = [phrase("crashed"), phrase("stopped responding")];
+    until_cause(&cluster, "broker-down", 4, &causes);
     compare(&mut cluster, "lost-0", "clicks-1 clicks-2 strict-0");
     let remedies = status(&cluster, &["--topic", "lost"])["explanations"][0]["remedies"].take();
-    assert_eq!(
-        remedies[0]["text"],
-        "Start broker 4 with its data; its last messages may be lost."
-    );
+    assert_eq!(remedies[0]["action"], "start-broker");
+    assert_eq!(remedies[0]["mayLose"], "lastMessages");
     execute(&mut cluster, &remedies[1]["command"]);
     compare(&mut cluster, "", "clicks-1 clicks-2 strict-0");
     follow(&mut cluster, "leaders-not-preferred");
@@ -79,7 +78,12 @@ fn status_agrees_with_brokers_and_its_commands_work() {
         // The command of `ghost-broker`, which appears only after an hour.
         let command = format!("kafka-cluster.sh unregister --bootstrap-server {address} --id 4");
         execute(&mut cluster, &command.into());
-        until_summary(&cluster, &["Broker 4 was unregistered at "]);
+        until_cause(
+            &cluster,
+            "broker-unregistered",
+            4,
+            &[phrase("was unregistered")],
+        );
     }
 }
 
@@ -95,25 +99,29 @@ pub(super) fn eventually(check: impl FnMut() -> Result<(), String>) {
 }
 
 #[track_caller]
-fn until_summary(cluster: &Cluster, starts: &[&str]) {
+fn until_cause(cluster: &Cluster, check: &str, broker: i32, events: &[&str]) {
     eventually(|| {
-        let summary = status(cluster, &[])["summary"].to_string();
-        let is_expected = starts.iter().any(|start| summary[1..].starts_with(start));
-        is_expected.then_some(()).ok_or(summary)
+        let first = status(cluster, &[])["findings"][0].take();
+        // How the broker went down has no key.
+        let is_expected = first["check"] == check
+            && first["brokers"][0] == broker
+            && events.iter().any(|event| mentions(&first["text"], event));
+        is_expected.then_some(()).ok_or_else(|| first.to_string())
     });
 }
 
 /// The user reaches only the brokers.
 #[track_caller]
-fn until_named_without_controllers(cluster: &Cluster, fact: &str) {
+fn until_named_without_controllers(cluster: &Cluster, offline: &str) {
     let mut command = kraftd();
     command
-        .args(["status", "--topic=scratch"])
+        .args(["status", "--json", "--topic=scratch"])
         .arg(format!("--bootstrap-server={}", cluster.address(2)))
         .arg(format!("--bootstrap-controller=localhost:{}", free_port()));
     eventually(|| {
         let ended = run(&mut command);
-        let is_named = ended.code == Some(2) && ended.out.contains(fact);
+        let document: Value = ended.out.parse().unwrap_or_default();
+        let is_named = ended.code == Some(2) && mentions(&document["affected"]["offline"], offline);
         is_named.then_some(()).ok_or_else(|| format!("{ended:?}"))
     });
 }

@@ -7,7 +7,7 @@ use rustix::process::Signal;
 
 use crate::harness::gate::Gate;
 use crate::harness::{
-    Builder, Cluster, Driver, Kind, Row, Voters, free_port, hold, release, until,
+    Builder, Cluster, Driver, Kind, Row, Voters, free_port, hold, phrase, release, until,
 };
 
 const BROKERS: [i32; 5] = [100, 101, 102, 103, 104];
@@ -98,7 +98,7 @@ fn fencings(cluster: &mut Cluster) -> usize {
     cluster
         .started_controllers()
         .iter()
-        .map(|id| cluster[*id].lines_with("it has crashed").len())
+        .map(|id| cluster[*id].lines_with(phrase("it has crashed")).len())
         .sum()
 }
 

@@ -12,7 +12,7 @@ use kraftd_core::records::{
 
 use super::shown::java_tree;
 use crate::harness::normal::difference;
-use crate::harness::{Driver, kraftd, run};
+use crate::harness::{Driver, kraftd, phrase, run};
 
 /// A batch after the log.
 enum Odd {
@@ -265,7 +265,7 @@ fn unusual_logs_read_like_java() {
         let document = serde_json::from_str(&ours.out).expect("JSON");
         // In an open transaction, Java's offset is the one before it; kraftd shows the requested
         // one.
-        let open = ours.err.contains("inside the metadata transaction");
+        let open = ours.err.contains(phrase("inside the metadata transaction"));
         let place = |line: &String| !(open && line.trim_start().starts_with("offset "));
         let java: Vec<String> = java.into_iter().skip(1).filter(place).collect();
         let ours: Vec<String> = java_tree(&document).into_iter().filter(place).collect();

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::harness::{
-    Builder, CONTROLLER, Cluster, Kind, SOLE_BROKER, extends_cluster, is_full, rows, until,
+    Builder, CONTROLLER, Cluster, Kind, SOLE_BROKER, extends_cluster, is_full, phrase, rows, until,
 };
 
 const DUMP: &str = "org.apache.kafka.tools.DumpLogSegments";
@@ -95,8 +95,8 @@ pub(super) fn request_snapshot(cluster: &mut Cluster) {
     };
     let before = newest(cluster);
     cluster[CONTROLLER].signal(rustix::process::Signal::USR1);
-    cluster[CONTROLLER].until_says("Snapshot requested by SIGUSR1");
-    cluster[CONTROLLER].until_says("requested by the operator");
+    cluster[CONTROLLER].until_says(phrase("Snapshot requested by SIGUSR1"));
+    cluster[CONTROLLER].until_says(phrase("requested by the operator"));
     until("a new snapshot", Duration::from_secs(20), || {
         newest(cluster) > before
     });

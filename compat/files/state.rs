@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::shown::java_tree;
 use crate::harness::normal::difference;
-use crate::harness::{Builder, CONTROLLER, Driver, Ended, Kind, is_full, run, until};
+use crate::harness::{Builder, CONTROLLER, Driver, Ended, Kind, is_full, phrase, run, until};
 
 /// The known differences of each test. A test fails if one of them no longer exists.
 const IN_IMAGE: [Listed; 2] = [Listed::DefaultQuota, Listed::MaskedGroups];
@@ -286,7 +286,7 @@ fn state_matches_metadata_shell() {
                 continue;
             }
             let is_log = log == Some(file);
-            if level.is_empty() || notes.contains("inside the metadata transaction") {
+            if level.is_empty() || notes.contains(phrase("inside the metadata transaction")) {
                 // The shell waits forever for a metadata record, and shows nothing while the last
                 // batch is in a transaction.
                 continue;
@@ -386,7 +386,7 @@ fn assert_same_noted(
     notes: &str,
     met: &mut Met,
 ) {
-    if notes.contains("inside the metadata transaction") {
+    if notes.contains(phrase("inside the metadata transaction")) {
         for lines in [&mut ours, &mut java] {
             lines.retain(|line| !line.trim_start().starts_with("offset "));
         }

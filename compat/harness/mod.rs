@@ -14,6 +14,7 @@ mod link;
 mod machine;
 mod network;
 pub(crate) mod normal;
+mod phrase;
 mod platform;
 #[path = "../../protocol-tests/harness/ports.rs"]
 mod ports;
@@ -45,6 +46,7 @@ pub(crate) use java::{
 pub(crate) use kind::{CLUSTER_ID, Kind, Release, SHUTDOWN_GRANTED, kraftd};
 pub(crate) use machine::Machine;
 pub(crate) use network::Network;
+pub(crate) use phrase::phrase;
 pub(crate) use platform::Platform;
 pub(crate) use ports::free_port;
 pub(crate) use process::{Ended, Server, hold, run};

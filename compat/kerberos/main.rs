@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a test's helpers unwrap as tests do")]
 
+#[path = "../harness/phrase.rs"]
+mod phrase;
+
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
@@ -13,6 +16,8 @@ use kraftd_shell::auth::{
     ClientExchange, ClientLogin, LoginError, Mechanisms, NoCredentials, ServerStep, gssapi,
 };
 use kraftd_shell::config::{self, Config, Purpose, Scope};
+
+use self::phrase::phrase;
 
 const NOW: Timestamp = Timestamp(0);
 const KAFKA: &str = "kafka/localhost@TEST.LOCAL";
@@ -120,7 +125,7 @@ fn java_client_logs_in_with_the_name_that_the_rules_give() {
     let rule = "sasl.kerberos.principal.to.local.rules=RULE:[1:$1]";
     let error = log_in_with_java(&mechanisms(rule), AL).unwrap_err();
     let reason = error.reason.to_string();
-    assert!(reason.starts_with("no rule of"), "{reason}");
+    assert!(reason.starts_with(phrase("no rule of")), "{reason}");
 }
 
 /// Kafka's server gave the same client the name `al`, too.
@@ -184,21 +189,21 @@ fn entry_refused_when_the_library_has_no_key_for_it() {
     for (options, words) in [
         (
             format!("{keytab} principal=\"kafka/elsewhere@TEST.LOCAL\""),
-            "without a key",
+            phrase("without a key"),
         ),
         (
             format!("keyTab=\"{directory}/no.keytab\" principal=x"),
-            "cannot be read",
+            phrase("cannot be read"),
         ),
         (
             format!("keyTab=\"{directory}/al.keytab\" principal=x"),
-            "does not read",
+            phrase("does not read"),
         ),
-        ("principal=x".to_owned(), "has no keytab"),
-        (keytab.clone(), "has no principal"),
+        ("principal=x".to_owned(), phrase("has no keytab")),
+        (keytab.clone(), phrase("has no principal")),
         (
             format!("{keytab} principal=x serviceName=y"),
-            "a serviceName that differs",
+            phrase("a serviceName that differs"),
         ),
     ] {
         let scope = scope("").with([(JAAS.to_owned(), format!("{MODULE} {options};"))]);

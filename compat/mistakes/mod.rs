@@ -16,7 +16,7 @@ use self::outcome::{Outcome, WATCH, recorded};
 use self::remedies::{Operator, Remedy};
 use self::scene::{Cast, MOMENTS, Mistake, Plot, Scene};
 use self::stage::Stage;
-use crate::harness::Voters;
+use crate::harness::{Voters, phrase};
 
 /// Plays a scene that needs no namespaces. Pauses do not count beside other tests.
 fn play(voters: Voters, mistake: Mistake, logged: &str) -> Vec<Remedy> {
@@ -43,7 +43,7 @@ fn old_volume_stops_only_its_voter() {
     let done = play(
         Voters::Static,
         Mistake::OldVolumeLowerEpoch,
-        "the other voters continue",
+        phrase("the other voters continue"),
     );
     assert_eq!(done, [Remedy::MoveLogAway]);
 }
@@ -53,7 +53,7 @@ fn standalone_voter_yields_and_is_replaced() {
     let done = play(
         Voters::Dynamic,
         Mistake::FormattedStandalone,
-        "another quorum",
+        phrase("another quorum"),
     );
     assert_eq!(done, [Remedy::FormatWithoutVoters, Remedy::ReplaceVoter]);
 }

@@ -10,7 +10,7 @@ use super::play::copy;
 use super::requests;
 use super::scene::{Cast, Mistake, Plot};
 use super::stage::{ORDERS, OTHER, Stage, until};
-use crate::harness::{Voters, hold, kraftd, release, run, run_java};
+use crate::harness::{Voters, hold, kraftd, phrase, release, run, run_java};
 
 /// The operator acts only on a finding that outlasts an election.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -105,23 +105,25 @@ impl<'a> Operator<'a> {
             "two-histories" if !finding.commands.is_empty() => {
                 return (self.stage.cast == Cast::Kraftd).then_some(Remedy::KeepHistory);
             }
-            _ if says("fatal fault")
+            _ if says(phrase("fatal fault"))
                 && let Some(remedy) = self.after_fatal_fault(node) =>
             {
                 remedy
             }
-            _ if says("To keep it, follow \"Lost majority\"") && self.wants(node) => {
+            _ if says(phrase("To keep it, follow \"Lost majority\"")) && self.wants(node) => {
                 Remedy::LostMajority
             }
-            _ if says("move its __cluster_metadata-0 away") => match self.has_leader {
+            _ if says(phrase("move its __cluster_metadata-0 away")) => match self.has_leader {
                 true => Remedy::MoveLogAway,
                 false if VOTERS.into_iter().all(|id| self.stage.runs(id)) => {
                     Remedy::RecoverFromOther
                 }
                 false => return None,
             },
-            _ if says("format it with --no-initial-controllers") => Remedy::FormatWithoutVoters,
-            _ if says("replace the voter") => Remedy::ReplaceVoter,
+            _ if says(phrase("format it with --no-initial-controllers")) => {
+                Remedy::FormatWithoutVoters
+            }
+            _ if says(phrase("replace the voter")) => Remedy::ReplaceVoter,
             _ if says("controller.quorum.voters") && !self.stage.lists.is_empty() => {
                 Remedy::CorrectList
             }
@@ -143,7 +145,7 @@ impl<'a> Operator<'a> {
 
     /// "Java voters" in docs/recovery.md.
     fn after_fatal_fault(&self, node: i32) -> Option<Remedy> {
-        self.stage[node].lines_with("fatal fault").first()?;
+        self.stage[node].lines_with(phrase("fatal fault")).first()?;
         let has_orders = |id| self.stage.log_has(id, ORDERS);
         match has_orders(node) {
             true => (!VOTERS.into_iter().all(has_orders)).then_some(Remedy::LostMajority),

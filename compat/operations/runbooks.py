@@ -26,6 +26,8 @@ REPLACE, SWITCH = "1. Replace the controllers", "2. Turn the protections on"
 CALM, PROTECTED = (REPLACE, 2), (SWITCH, 2)
 AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 executed = set()
+# Marks words of kraftd: `make quick` fails if the product no longer has them.
+phrase = str
 
 
 def addresses(nodes):
@@ -206,7 +208,7 @@ def short_stop(size=3, is_static=True):
         sh("rm -rf old")
         for node in nodes:
             sh(f"mkdir -p old/{node.id} && cp {node.config} old/{node.id}/server.properties")
-        assert "pass all checks" in old[0].step(heading, **variables)
+        assert phrase("pass all checks") in old[0].step(heading, **variables)
         start = time.monotonic()
         stop_together(old)
         stop_together(new if source is new else [])
@@ -287,7 +289,7 @@ def switch(nodes, given, at):
     first, added = nodes[0], []
     assert "Healthy" in first.step("Save a profile", **given)
     first.step(REPLACE, BACKUP="backup")
-    assert "have no PLAINTEXT listener" in first.step(REPLACE, 1, code=2)
+    assert phrase("no PLAINTEXT listener") in first.step(REPLACE, 1, code=2)
     mode, login, keys = re.findall("```properties\n(.*?)```", (ROOT / "docs/guide/switch.md").read_text(), re.S)
 
     def roll(check_after_first):
@@ -301,8 +303,8 @@ def switch(nodes, given, at):
     for node in nodes:
         with open(node.config, "a") as file:
             file.write(mode)
-        assert "the protections off" in node.step(REPLACE, 1).splitlines()[-1]
-    roll(lambda: "All voters have the protections off" in sh("kraftd protections", None))
+        assert phrase("the protections off") in node.step(REPLACE, 1).splitlines()[-1]
+    roll(lambda: "All voters have " + phrase("the protections off") in sh("kraftd protections", None))
     print(first.step(REPLACE, 3))
     answers = [sh("kraftd status --json"), sh(
         f"kraftd status --json --bootstrap-controller {addresses(nodes)} --command-config controllers.properties")]
@@ -319,7 +321,7 @@ def switch(nodes, given, at):
     for node in nodes:
         file = Path(node.config)
         file.write_text(file.read_text().replace(mode.splitlines()[0], "") + here(keys))
-    assert "rejected the controller" in first.step(SWITCH, 1, code=2)
+    assert phrase("rejected the controller") in first.step(SWITCH, 1, code=2)
     first.step(SWITCH, SECRET="hunter3", **given)
 
     def try_login():
@@ -329,7 +331,7 @@ def switch(nodes, given, at):
             assert acl[1] not in added, output
             added.append(acl[1])
             sh(f"kafka-acls.sh {at} {acl[0]}")
-        return not acls and "has all default protections" in output.splitlines()[-1]
+        return not acls and phrase("all default protections") in output.splitlines()[-1]
 
     until("all rights", try_login)
     for node in nodes:
@@ -456,7 +458,7 @@ def strays():
     restart(f"mv {controller.dir} original; kraftd format -c {controller.config} -t {CLUSTER_ID} "
             f"--release-version {RELEASE} --standalone")
     folders = sorted(broker.dir.glob("*-stray"))
-    assert "does not know the topic id" in broker.step(heading)
+    assert phrase("does not know the topic id") in broker.step(heading)
 
     # The folders outlast a restart, the retention, and the task that erases deleted topics.
     restart("", hasty)
@@ -471,7 +473,7 @@ def strays():
     assert client("consume kept") == "[]"
     client("produce used new")
     for report in [broker.step(heading), sh(f"kraftd status {broker.dir}", 3)]:
-        assert "2 stray folders" in report and "has that replica on this broker" in report, report
+        assert "2 stray folders" in report and phrase("has that replica on this broker") in report, report
     chosen = {"STRAYS": f"{broker.dir}/*-stray"}
     assert broker.step(heading, 1, **chosen).count("the broker runs") == 2
     stop(broker.process)

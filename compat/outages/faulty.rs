@@ -6,8 +6,8 @@ use kafka_protocol::messages::metadata_response::MetadataResponsePartition as Pa
 use serde_json::Value;
 
 use crate::harness::{
-    Builder, Cluster, Kind, Network, Voters, extends_cluster, free_port, hold, release, run, until,
-    until_ok,
+    Builder, Cluster, Kind, Network, Voters, extends_cluster, free_port, hold, phrase, release,
+    run, until, until_ok,
 };
 
 pub(super) const BROKERS: [i32; 3] = [101, 102, 103];
@@ -269,7 +269,7 @@ impl Faulty {
             " is hung",
             " is lagging",
             " is unreachable",
-            "is diagnosed as",
+            phrase("is diagnosed as"),
         ];
         lines
             .filter(|line| verdicts.iter().any(|it| line.contains(it)))

@@ -11,7 +11,7 @@ use crate::harness::security::Protocol;
 use crate::harness::stores::Store;
 use crate::harness::tls::Clients;
 use crate::harness::{
-    Builder, Cluster, Kind, Platform, Voters, free_port, is_full, kraftd, run, until,
+    Builder, Cluster, Kind, Platform, Voters, free_port, is_full, kraftd, phrase, run, until,
 };
 use crate::quorum::{JAVA, Loaded};
 
@@ -137,19 +137,19 @@ fn each_failure_of_the_secret_provider_is_one_sentence() {
             own,
             "KUBERNETES_AUTH_SERVICEACCOUNT_TOKEN",
             &wrong,
-            "rejects the token",
+            phrase("rejects the token"),
         ),
         (
             own,
             "KUBERNETES_AUTH_SERVICEACCOUNT_TOKEN",
             "hush",
-            "cannot be read",
+            phrase("cannot be read"),
         ),
         (
             own,
             "KUBERNETES_CERTS_CA_FILE",
             &other_ca,
-            "cannot use the Kubernetes API server",
+            phrase("cannot use the Kubernetes API server"),
         ),
     ] {
         fs::write(&config, text.replace(own, secret)).expect("a writable directory");

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::endings;
 use super::powered::{ColdStart, Logs, Powered, STATE, TIMEOUT};
-use crate::outages::burners;
 use crate::harness::{Kind, load_average, until};
+use crate::outages::burners;
 
 const TOPICS: &str = "min-isr-1,min-isr-2";
 const REPLICAS: &str = "100,101,102;101,102,100;102,100,101";

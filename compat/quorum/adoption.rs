@@ -13,14 +13,14 @@ use serde_json::Value;
 
 use super::Loaded;
 use crate::harness::{
-    BROKER, Builder, Kind, SMALL_LOG, Server, Voters, free_port, is_full, kraftd, now, release,
-    run, run_java, until,
+    BROKER, Builder, Kind, SMALL_LOG, Server, Voters, free_port, is_full, kraftd, now, phrase,
+    release, run, run_java, until,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// The voter that becomes kraftd.
 const OWN: i32 = 1;
-const HANDOVER: &str = "it avoids leading, and another voter has caught up";
+const HANDOVER: &str = phrase("it avoids leading, and another voter has caught up");
 
 fn json(words: &[&str], path: &Path) -> Option<Value> {
     serde_json::from_str(&run(kraftd().args(words).arg(path).arg("--json")).out).ok()
@@ -70,7 +70,7 @@ impl Loaded {
             .stdout(lines.expect("a file"))
             .stderr(Stdio::piped());
         let mut observer = Server::start_as_is("observer", &mut command);
-        observer.until_says("Caught up with the source");
+        observer.until_says(phrase("Caught up with the source"));
         observer
     }
 
@@ -189,7 +189,7 @@ impl Loaded {
         // The last line of a key counts.
         self.add_to_controllers(&line);
         self.spawn_as(OWN, Kind::Kraftd);
-        self[OWN].until_says(&format!("now uses {line}"));
+        self[OWN].until_says(&format!("{} {line}", phrase("now uses")));
         self.until_caught_up();
     }
 
@@ -209,7 +209,7 @@ impl Loaded {
     fn override_the_file(&mut self) {
         self.configs(&["--alter", "--add-config", "kraftd.leadership=prefer"]);
         self.restart_with("avoid");
-        self[OWN].until_says("overrides \"avoid\" in this node's server.properties");
+        self[OWN].until_says(&format!("kraftd.leadership=prefer {}", phrase("overrides")));
         self.until_led(&[2, 3]);
         self.until_more_work(1);
     }

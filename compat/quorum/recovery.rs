@@ -6,9 +6,11 @@ use std::process::Command;
 use std::time::Duration;
 
 use super::{JAVA, Loaded};
-use crate::harness::{Builder, Cluster, JAVA_STARTED, Kind, Voters, is_full, rows, run, until};
+use crate::harness::{
+    Builder, Cluster, JAVA_STARTED, Kind, Voters, is_full, phrase, rows, run, until,
+};
 
-pub(super) const RECOVERING: &str = "This node must recover before it votes again";
+pub(super) const RECOVERING: &str = phrase("This node must recover before it votes again");
 pub(super) const RECOVERED: &str = "Recovery complete";
 /// A jump leads to the seconds since 2025, which are more than those of one year.
 pub(super) const JUMPED: i32 = 365 * 24 * 3_600;
@@ -78,7 +80,7 @@ fn damaged_voter_rejoins_java_leader() {
     cluster.kill(1);
     fs::remove_file(&vote).expect("it has voted");
     cluster.spawn_as(1, Kind::Kraftd);
-    cluster[1].until_says("its vote is lost");
+    cluster[1].until_says(phrase("its vote is lost"));
     cluster[1].until_says(RECOVERED);
     let epoch = cluster.until_led(&[]).epoch;
     assert!(epoch < JUMPED, "the loss of one voter needs no jump");
@@ -153,7 +155,7 @@ impl Loaded {
             self.start(id);
         }
         if matches!(damage, DirectoryDeleted | Formatted) {
-            self[2].until_says("a majority has lost records");
+            self[2].until_says(phrase("a majority has lost records"));
             assert_eq!(self.view(), None);
             self.kill(1);
             self.spawn_kraftd(1, "--accept-lost-log");

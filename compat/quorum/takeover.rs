@@ -12,7 +12,8 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 use kraftd_core::image::configs::BROKER;
 
 use crate::harness::{
-    Builder, Kind, OLDEST, Voters, call, connect, free_port, hold, is_full, kraftd, now, run, until,
+    Builder, Kind, OLDEST, Voters, call, connect, free_port, hold, is_full, kraftd, now, phrase,
+    run, until,
 };
 
 const OWN: i32 = 1;
@@ -92,7 +93,7 @@ fn preferred_voter_takes_over_from_java_under_writes() {
                 writes.len(),
                 pauses.max().unwrap_or_default().as_millis(),
             );
-            cluster[OWN].until_says("it prefers to lead");
+            cluster[OWN].until_says(phrase("it prefers to lead"));
         }
     }
 }

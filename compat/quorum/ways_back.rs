@@ -12,8 +12,8 @@ use serde_json::Value;
 use super::recovery::{Damage, JUMPED, RECOVERED, apply, copy, stop_and_back_up};
 use super::verify::{DUMP, field};
 use crate::harness::{
-    Builder, Cluster, Kind, Voters, extends_cluster, free_port, http_get, kraftd, now, rows, run,
-    until,
+    Builder, Cluster, Kind, Voters, extends_cluster, finding, free_port, http_get, kraftd, now,
+    phrase, rows, run, until,
 };
 
 const VOTERS: [i32; 3] = [1, 2, 3];
@@ -161,7 +161,7 @@ impl Written {
         eprintln!("{way:?}: node {} leads epoch {}", view.leader, view.epoch);
         if way != Way::Recover {
             let leader = &mut self[view.leader];
-            leader.until_says("The quorum continues without proof");
+            leader.until_says(phrase("The quorum continues without proof"));
             for id in BROKERS {
                 let metadata = self.metadata_dir(id);
                 fs::remove_dir_all(metadata).expect("a directory");
@@ -192,7 +192,7 @@ impl Written {
         self.until_in_sync("100,101");
         self.fail_if_broker_ended();
         for id in VOTERS {
-            let lines = self[id].lines_with("metadata is lost");
+            let lines = self[id].lines_with(phrase("metadata is lost"));
             assert_eq!(lines, [""; 0]);
         }
     }
@@ -209,13 +209,15 @@ impl Written {
         let view = self.until_led(&[]);
         assert!(view.epoch > JUMPED, "{view:?}");
         let leader = &mut self[view.leader];
-        leader.until_says("Committed metadata is lost: node 10");
+        leader.until_says(&format!(
+            "{} 10",
+            phrase("Committed metadata is lost: node")
+        ));
         let port = ports.iter().find(|it| it.0 == view.leader);
         let port = port.expect("a voter leads").1;
         until("a critical verdict that names the loss", TIMEOUT, || {
             let status = status(port);
-            let reasons = status["reasons"].to_string();
-            status["verdict"] == "critical" && reasons.contains("Committed metadata is lost")
+            status["verdict"] == "critical" && finding(&status, "metadata-lost").is_some()
         });
     }
 

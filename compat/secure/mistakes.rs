@@ -9,8 +9,8 @@ use serde_json::Value;
 use crate::harness::security::{Protocol, password};
 use crate::harness::stores::Ca;
 use crate::harness::{
-    BROKER, Builder, CLUSTER_ID, Cluster, Kind, Voters, findings, hold, mentions, now, release,
-    rows, run, until_ok,
+    BROKER, Builder, CLUSTER_ID, Cluster, Kind, Voters, findings, hold, mentions, now, phrase,
+    release, rows, run, until_ok,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -40,12 +40,12 @@ const ALL: [(Mistake, &str, &str); 11] = [
     (OtherClusterId, "fetch-refused", OTHER_ID),
     (CopiedNodeId, "registration-refused", "node.id"),
     (CopiedDirectory, "registration-refused", "directory"),
-    (NoTls, REFUSED, "does not use TLS"),
+    (NoTls, REFUSED, phrase("does not use TLS")),
     (NoSasl, REFUSED, "SaslHandshake"),
     (NeedlessTls, REFUSED, "plaintext"),
     (WrongPassword, REFUSED, "password for user 'broker'"),
     (WrongMechanism, REFUSED, "SCRAM-SHA-256"),
-    (WrongTrustStore, REFUSED, "this node's certificate"),
+    (WrongTrustStore, REFUSED, phrase("this node's certificate")),
     (UserWithoutRights, REFUSED, "CLUSTER_ACTION"),
     (CopiedAddress, "listener-shared", ""),
 ];

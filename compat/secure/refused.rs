@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::node::Node;
 use crate::harness::stores::Store;
-use crate::harness::{CONTROLLER, Driver, Kind, until};
+use crate::harness::{CONTROLLER, Driver, Kind, phrase, until};
 
 const CONFIGS: &str = "org.apache.kafka.tools.ConfigCommand";
 
@@ -33,14 +33,14 @@ const REFUSED: [Refused; 7] = [
         listener: "SSL",
         login: Stores("admin", "other-ca"),
         client: "SslAuthenticationException: SSL handshake failed",
-        log: "does not accept this node's certificate",
+        log: phrase("does not accept this node's certificate"),
     },
     Refused {
         what: "the server does not know the client's CA",
         listener: "SSL",
         login: Stores("stranger", "ca"),
         client: "SslAuthenticationException: ",
-        log: "the client sent no certificate, and ssl.client.auth is \"required\"",
+        log: phrase("the client sent no certificate, and ssl.client.auth is \"required\""),
     },
     Refused {
         what: "the client's certificate expired",
@@ -54,14 +54,14 @@ const REFUSED: [Refused; 7] = [
         listener: "ELSEWHERE",
         login: Stores("admin", "ca"),
         client: "SslAuthenticationException: SSL handshake failed",
-        log: "does not accept this node's certificate",
+        log: phrase("does not accept this node's certificate"),
     },
     Refused {
         what: "the server's certificate expired",
         listener: "EXPIRED",
         login: Stores("admin", "ca"),
         client: "SslAuthenticationException: SSL handshake failed",
-        log: "does not accept this node's certificate",
+        log: phrase("does not accept this node's certificate"),
     },
     Refused {
         what: "the password is wrong",
@@ -75,7 +75,7 @@ const REFUSED: [Refused; 7] = [
         listener: "SSL",
         login: Password("ann-secret"),
         client: "TimeoutException",
-        log: "The client does not use TLS, but this listener does",
+        log: phrase("The client does not use TLS, but this listener does"),
     },
 ];
 

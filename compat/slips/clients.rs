@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::files::ADMIN;
 use super::record::Record;
 use super::trial::Trial;
+use crate::harness::comes_true;
 use crate::harness::security::{GUEST, password};
-use crate::harness::within;
 
 /// A broker applies a change a moment after the controller has acknowledged it.
 const APPLY_MAX: Duration = Duration::from_secs(8);

@@ -5,7 +5,7 @@ use super::recovery::{Recovery, start};
 use super::short_stop::until_later_epoch;
 use super::trial::{Trial, copy};
 use super::voters::start_formatted_majority;
-use crate::harness::{Kind, Voters};
+use crate::harness::{Kind, Voters, phrase};
 
 const BROKER: i32 = BROKERS[0];
 const SURVIVOR: i32 = CONTROLLERS[0];
@@ -64,7 +64,7 @@ pub(super) fn broker_left_running() -> Trial {
     let recovery = with_copy_of_broker(&trial).compare(&mut trial);
     recovery.write(&mut trial).expect("new directories");
     let answer = recovery.apply(&mut trial, &CONTROLLERS);
-    if trial.refuses(&answer, "stop all brokers") {
+    if trial.refuses(&answer, phrase("stop all brokers")) {
         trial.kill(&[BROKER]);
         let answer = recovery.apply(&mut trial, &CONTROLLERS);
         answer.expect("stopped nodes");
@@ -85,7 +85,7 @@ pub(super) fn recovered_twice() -> Trial {
     work_without_last(&mut trial, first);
     let answer = second.apply(&mut trial, &[LAST]);
     let answer = answer.and_then(|_| trial.start(&[LAST]));
-    if trial.refuses(&answer, "its folder from their run") {
+    if trial.refuses(&answer, phrase("its folder from their run")) {
         first.apply(&mut trial, &[LAST]).expect("the first run");
         start(&mut trial);
     }
@@ -144,7 +144,7 @@ pub(super) fn older_copy_chosen() -> Trial {
     trial.kill(&[BROKER]);
     FIRST_TRY.write(&mut trial).expect("new directories");
     let answer = FIRST_TRY.apply(&mut trial, &CONTROLLERS);
-    if trial.refuses(&answer, "again with the newer copy") {
+    if trial.refuses(&answer, phrase("again with the newer copy")) {
         Recovery::cure(&mut trial, BROKER);
     }
     start(&mut trial);

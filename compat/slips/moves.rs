@@ -7,14 +7,14 @@ use super::guide::{Block, block};
 use super::recovery::start;
 use super::short_stop::{Move, until_later_epoch};
 use super::trial::{Trial, copy};
-use crate::harness::{OLDEST, Voters, release};
+use crate::harness::{OLDEST, Voters, phrase, release};
 
 const UNREGISTER: Block = block("voters.md", "Remove a voter", 1);
 
 const NODE: i32 = BROKERS[0];
 /// The last words of a Java broker.
 const NO_QUORUM: &str = "unable to register with the controller quorum";
-const NEW_COPY: &str = "again with a new copy";
+const NEW_COPY: &str = phrase("again with a new copy");
 const CONTROLLER: i32 = CONTROLLERS[0];
 
 /// Combined nodes after step 2, for one new controller.
@@ -61,7 +61,7 @@ pub(super) fn run_twice() -> Trial {
     trial.work();
     let answer = second.apply(&mut trial, &[last]);
     let answer = answer.and_then(|_| trial.start(&[last]));
-    if trial.refuses(&answer, "its folder from their run") {
+    if trial.refuses(&answer, phrase("its folder from their run")) {
         first.apply(&mut trial, &[last]).expect("the first run");
         start(&mut trial);
     }
@@ -75,7 +75,7 @@ pub(super) fn repeated_from_stale_copies() -> Trial {
     again.stop(&mut trial);
     let answer = again.write(&mut trial);
     let answer = answer.and_then(|_| again.apply_all(&mut trial));
-    trial.refuses(&answer, "do nothing");
+    trial.refuses(&answer, phrase("do nothing"));
     start(&mut trial);
     trial
 }

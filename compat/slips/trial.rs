@@ -11,8 +11,8 @@ use rustix::process::Signal;
 use super::files::{BROKERS, CONTROLLERS, nodes, write};
 use super::record::{Answer, Record};
 use crate::harness::{
-    Cluster, JAVA_STARTED, Kind, Roles, Server, Timeout, Voters, http_get, release, run, test_name,
-    within,
+    Cluster, JAVA_STARTED, Kind, Roles, Server, Timeout, Voters, http_get, phrase, release, run,
+    test_name, within,
 };
 
 /// A Java broker that finds no quorum ends earlier by itself.
@@ -212,7 +212,7 @@ fn complaints(server: &Server) -> String {
         "INFO",
         "could not be established",
         "should be defined in",
-        "keep it only",
+        phrase("keep it only"),
         "NOTE:",
     ];
     lines.retain(|line| !routine.iter().any(|text| line.contains(text)));

@@ -4,7 +4,7 @@ use super::files::CONTROLLERS;
 use super::guide::{Block, block};
 use super::record::Answer;
 use super::trial::Trial;
-use crate::harness::{Kind, Voters};
+use crate::harness::{Kind, Voters, phrase};
 
 const FORMAT_STATIC: Block = block("voters.md", "Replace a voter", 0);
 const FORMAT_DYNAMIC: Block = block("voters.md", "Add a voter", 0);
@@ -109,7 +109,7 @@ pub(super) fn other_cluster_id() -> Trial {
         .step(FORMAT_STATIC, LOST, &other)
         .expect("an empty disk");
     trial.spawn(&[LOST]);
-    let remedy = "compare the cluster.id";
+    let remedy = phrase("compare the cluster.id");
     let answer = trial.until_ready_or(LOST, Some(remedy));
     if trial.refuses(&answer, remedy) {
         trial.wipe(LOST);

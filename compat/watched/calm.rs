@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use super::outages::start_producers;
 use super::watcher::{BROKERS, DISK_BYTES, Judge, VICTIM, WITNESS, Watched};
-use crate::outages::{burners, last};
 use crate::harness::{finding, http_get, kraftd, mentions, run};
+use crate::outages::{burners, last};
 
 const ALARMS: [&str; 10] = [
     "broker-unresponsive",

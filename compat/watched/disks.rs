@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::outages::expect_culprit;
 use super::watcher::{DISK_BYTES, Judge, TIMEOUT, VICTIM, Watched};
-use crate::harness::{call, connect, finding, mentions, now, until};
+use crate::harness::{call, connect, finding, mentions, now, phrase, until};
 
 const GUIDE: &str = include_str!("../../docs/guide/alerts.md");
 const JUDGES: [Judge; 3] = [Judge::Node, Judge::Command, Judge::Client];
@@ -114,9 +114,17 @@ pub(super) fn full_disk(cluster: &mut Watched) -> String {
     assert!((forecast / truth - 1.0).abs() < 0.25, "{forecast} {truth}");
 
     let ended = cluster.kraftd_says("plan --replication-factor 3 --topic clicks");
-    assert!(ended.err.contains("The plan must fill broker"), "{ended:?}");
+    assert!(
+        ended.err.contains(phrase("The plan must fill broker")),
+        "{ended:?}"
+    );
     let ended = cluster.kraftd_says(&format!("plan --drain {VICTIM} --topic clicks"));
-    assert!(ended.err.contains("The data to copy is 10"), "{ended:?}");
+    assert!(
+        ended
+            .err
+            .contains(&format!("{} 10", phrase("The data to copy is"))),
+        "{ended:?}"
+    );
     assert_eq!(found["commands"], json!([]));
     cluster.resize_disk(VICTIM, 2 * DISK_BYTES);
     cluster.until_healthy();

@@ -94,7 +94,10 @@ fn violation_in_rare_life(site: Site) -> Option<String> {
     })
 }
 
-#[allow(dead_code, reason = "too slow for the program `protocol`; `long.rs` calls it")]
+#[allow(
+    dead_code,
+    reason = "too slow for the program `protocol`; `long.rs` calls it"
+)]
 pub(crate) fn expect_each_sync_needed() {
     let call = Regex::new(r"\b(sync|sync_(all|data|dir|parent|path)|fsync|fdatasync)\(");
     let mut open = BTreeSet::new();

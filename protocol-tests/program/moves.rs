@@ -1,4 +1,4 @@
-//! `move` with files, `apply`, and the first start on their directories. The suite `slips` has Java.
+//! `move` with files, `apply`, and the first start on their directories. `compat/slips` runs Java.
 
 use std::fs;
 use std::net::TcpListener;

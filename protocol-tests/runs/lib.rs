@@ -44,8 +44,13 @@ pub fn as_benchmark(_: TokenStream, function: TokenStream) -> TokenStream {
 /// Keeps the function, and adds a module of the same name with a test that calls it.
 fn test_in_group(group: &str, function: TokenStream) -> TokenStream {
     let is_keyword = |token: &TokenTree| token.to_string() == "fn";
-    let mut from_keyword = function.clone().into_iter().skip_while(|token| !is_keyword(token));
-    let name = from_keyword.nth(1).expect("the attribute is for a function");
+    let mut from_keyword = function
+        .clone()
+        .into_iter()
+        .skip_while(|token| !is_keyword(token));
+    let name = from_keyword
+        .nth(1)
+        .expect("the attribute is for a function");
 
     // Clippy allows `unwrap` only in the function that has `#[test]`.
     let head = format!(

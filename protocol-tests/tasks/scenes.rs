@@ -98,11 +98,7 @@ pub(crate) fn run() -> Outcome {
 
     let program = build_program()?;
     let listing = output(Command::new(&program).arg("--list"), &[0])?;
-    let all_tests = Vec::from_iter(
-        listing
-            .lines()
-            .filter_map(|line| line.strip_suffix(": test")),
-    );
+    let all_tests = scenes_in(&listing);
     check_names(
         "S",
         &filter.suites,
@@ -147,6 +143,16 @@ fn build_program() -> Outcome<String> {
     Ok(program
         .ok_or("Cargo has built no program compat.")?
         .to_owned())
+}
+
+/// Leaves out the unit tests of the files that `protocol-tests/` shares: that program runs them.
+fn scenes_in(listing: &str) -> Vec<&str> {
+    let tests = listing
+        .lines()
+        .filter_map(|line| line.strip_suffix(": test"));
+    let has_group =
+        |test: &&str| group_of(test) == "bench" || DEFAULT_GROUPS.contains(&group_of(test));
+    tests.filter(has_group).collect()
 }
 
 fn check_names<'a>(name: &str, given: &[&str], known: impl Iterator<Item = &'a str>) -> Outcome {

@@ -6,6 +6,7 @@ mod cycles;
 mod docs;
 mod finding;
 mod fixtures;
+mod phrases;
 mod raft_layers;
 mod rules;
 mod samples;
@@ -146,7 +147,14 @@ fn pure_crates_build_without_tokio_and_rustls() {
 fn tests_change_no_feature_of_a_library() {
     let libraries = |edges: &str| {
         let mut tree = Command::new(env!("CARGO"));
-        tree.args(["tree", "--frozen", "--prefix=none", "--format={p} {f}", "--edges", edges]);
+        tree.args([
+            "tree",
+            "--frozen",
+            "--prefix=none",
+            "--format={p} {f}",
+            "--edges",
+            edges,
+        ]);
         let output = tree.current_dir(root()).output().expect("cargo runs");
         assert!(output.status.success(), "{output:?}");
         let text = String::from_utf8_lossy(&output.stdout).replace(" (*)", "");
@@ -157,7 +165,10 @@ fn tests_change_no_feature_of_a_library() {
 
     let changed = Vec::from_iter(for_run.difference(&for_tests));
     assert!(!for_run.is_empty());
-    assert!(changed.is_empty(), "name the tests' features in Cargo.toml: {changed:?}");
+    assert!(
+        changed.is_empty(),
+        "name the tests' features in Cargo.toml: {changed:?}"
+    );
 }
 
 #[test]
@@ -203,6 +214,25 @@ fn references_in_docs_exist() {
     let files = tree();
     assert_none(&docs::broken_references(&files));
     assert_none(&docs::broken_places(&files));
+}
+
+#[test]
+fn scenes_wait_only_for_words_that_the_product_has() {
+    let product = phrases::product_text(&RUST_FILES);
+    let mut found = Vec::new();
+    for (path, bytes) in tree()
+        .iter()
+        .filter(|(path, _)| path.starts_with("compat/"))
+    {
+        if path.ends_with(".rs") || path.ends_with(".py") {
+            found.extend(phrases::check(
+                path,
+                &String::from_utf8_lossy(bytes),
+                &product,
+            ));
+        }
+    }
+    assert_none(&found);
 }
 
 #[test]

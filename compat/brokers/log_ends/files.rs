@@ -14,7 +14,7 @@ use super::client::{TIMEOUT, query, until_led};
 use super::pair::{self, A, B};
 use super::true_log::{Entry, TrueLog};
 use crate::brokers::segments;
-use crate::harness::{Cluster, OLDEST, read_frame, release, rows, until};
+use crate::harness::{Cluster, OLDEST, phrase, read_frame, release, rows, until};
 
 /// Each topic gets 20 messages in so many of the epochs 0, 1 and 2. The queries have wrong metadata
 /// for the last three.
@@ -192,7 +192,7 @@ fn query_at_other_address(cluster: &Cluster) -> String {
     let partitions = &partitions(cluster, A, A)[..1];
     let (ends, text) = recorded("another broker", (A, cluster.port(B)), partitions);
     let why = ends.expect_err("no evidence").to_string();
-    assert!(why.starts_with("its address leads to"), "{why}");
+    assert!(why.starts_with(phrase("its address leads to")), "{why}");
     text
 }
 

@@ -8,7 +8,7 @@ use kraftd_shell::server::peer::Connection;
 use super::client::{TIMEOUT, query, until_led, with_client};
 use crate::harness::{
     Builder, CONTROLLER, Cluster, Driver, Kind, OLDEST, SCRIPTS, SOLE_BROKER, extends_cluster,
-    free_port, release, rows, until,
+    free_port, phrase, release, rows, until,
 };
 
 const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/tls");
@@ -188,12 +188,16 @@ impl Listeners {
                 &self.block(1).replace(PASSWORD, "hunter22"),
                 "was refused",
             ),
-            (both, "sasl.mechanism=SCRAM-SHA-256", "does not offer"),
+            (
+                both,
+                "sasl.mechanism=SCRAM-SHA-256",
+                phrase("does not offer"),
+            ),
             (both, &other_ca, "certificate"),
             (tls, "security.protocol=SSL", "certificate"),
             (tls, &certificate("self"), "certificate"),
             (tls, "security.protocol=PLAINTEXT", "needs TLS"),
-            (plain, "", "does not use TLS"),
+            (plain, "", phrase("does not use TLS")),
             (
                 plain,
                 "security.protocol=SASL_PLAINTEXT",
@@ -202,12 +206,12 @@ impl Listeners {
             (
                 sasl,
                 "security.protocol=PLAINTEXT",
-                "requires SASL authentication",
+                phrase("requires SASL authentication"),
             ),
             (
                 both,
                 "security.protocol=SSL",
-                "requires SASL authentication",
+                phrase("requires SASL authentication"),
             ),
         ] {
             self.expect(port, lines, expected);

@@ -10,7 +10,7 @@ use super::{Cluster, Roles};
 use crate::harness::client::until_serves_tools;
 use crate::harness::java::{JAVA_OPTIONS, java};
 use crate::harness::security::Security;
-use crate::harness::{Kind, Server, kraftd, until_connects};
+use crate::harness::{Kind, Server, kraftd, phrase, until_connects};
 
 /// A broker is unfenced when it logs this.
 pub(crate) const JAVA_STARTED: &str = "Kafka Server started";
@@ -103,7 +103,7 @@ impl Cluster {
         self.config(id);
         self.spawn_command(id, kind, self.server_command(id, kind));
         if self.platform.is_some() && kind == Kind::Kraftd {
-            self[id].until_says("kraftd is running instead of the Java controller");
+            self[id].until_says(phrase("kraftd is running instead of the Java controller"));
         }
     }
 

@@ -54,8 +54,9 @@ fn logins_are_answered_as_by_javas_controller() {
     let is_recording = std::env::var("SECURE_CASES").as_deref() == Ok("record");
 
     // Sessions expire, so their cases do not wait for the processor behind the SCRAM and TLS cases.
-    let (with_session, others): (Vec<_>, Vec<_>) =
-        cases.iter().partition(|case| case.listener == SESSION_LISTENER);
+    let (with_session, others): (Vec<_>, Vec<_>) = cases
+        .iter()
+        .partition(|case| case.listener == SESSION_LISTENER);
     let mut answers = play_all(&node, &others, kind);
     answers.extend(play_all(&node, &with_session, kind));
 
@@ -138,8 +139,12 @@ fn play_all<'a>(node: &Node, cases: &[&Case<'a>], kind: Kind) -> BTreeMap<&'a st
             let expected = case.expected(kind);
             let expects_close = expected.contains("; closed");
             let port = node.port(case.listener);
-            let answer = answer_on_time(expected, || play(port, case.steps, expects_close, &clients));
-            answers.lock().expect("no player panics").insert(case.name, answer);
+            let answer =
+                answer_on_time(expected, || play(port, case.steps, expects_close, &clients));
+            answers
+                .lock()
+                .expect("no player panics")
+                .insert(case.name, answer);
         }
     };
     thread::scope(|scope| {
@@ -168,12 +173,20 @@ fn answer_on_time(expected: &str, mut play_case: impl FnMut() -> String) -> Stri
 fn only_a_right_answer_that_is_late_is_played_again() {
     let result_of = |expected, answers: [&str; 2]| {
         let mut answers = answers.into_iter();
-        answer_on_time(expected, || answers.next().expect("at most two plays").to_owned())
+        answer_on_time(expected, || {
+            answers.next().expect("at most two plays").to_owned()
+        })
     };
     let denied = "58; closed, late";
 
-    assert_eq!(result_of("0; open", ["0; open, late", "0; open"]), "0; open");
+    assert_eq!(
+        result_of("0; open", ["0; open, late", "0; open"]),
+        "0; open"
+    );
     assert_eq!(result_of(denied, ["0; open", denied]), "0; open");
-    assert_eq!(result_of(denied, ["0; open, late", denied]), "0; open, late");
+    assert_eq!(
+        result_of(denied, ["0; open, late", denied]),
+        "0; open, late"
+    );
     assert_eq!(result_of(denied, ["58; closed", denied]), "58; closed");
 }

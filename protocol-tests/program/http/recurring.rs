@@ -14,6 +14,7 @@ fn broker_that_is_fenced_again_stays_in_the_api_the_metrics_and_the_page() {
     let node = Kraftd::start(&[&listener, "broker.session.timeout.ms=600000"]).stop();
     let server = serve(node.start().env("RUST_LOG", LOGGERS));
     let kraftd = Kraftd { server, node };
+    kraftd.await_line("active controller in epoch");
     client.await_text("/readyz", READY);
     let heartbeat = add_broker(&kraftd, "a");
     create(&kraftd, ["t"]);
