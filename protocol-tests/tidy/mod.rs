@@ -7,6 +7,7 @@ mod docs;
 mod finding;
 mod fixtures;
 mod phrases;
+mod property_seeds;
 mod raft_layers;
 mod rules;
 mod samples;

@@ -28,4 +28,6 @@ pub mod keys;
 pub mod node;
 pub mod raft;
 pub mod records;
+#[cfg(test)]
+mod tests;
 pub mod types;

@@ -336,6 +336,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(crate::tests::seeded_config())]
+
         #[test]
         fn matching_entries_equal_those_of_a_full_search(
             entries in proptest::collection::vec(

@@ -377,6 +377,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(crate::tests::seeded_config())]
+
         #[test]
         fn control_records_survive_encoding(seed: u64) {
             for record in ControlRecord::arbitrary(&mut SplitMix::new(seed)) {

@@ -385,6 +385,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(crate::tests::seeded_config())]
+
         #[test]
         fn records_survive_encoding_at_every_version(seed: u64) {
             for record in arbitrary(seed) {

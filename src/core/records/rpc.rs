@@ -433,6 +433,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(crate::tests::seeded_config())]
+
         #[test]
         fn messages_survive_encoding_at_every_version(seed: u64) {
             let mut rng = SplitMix::new(seed);

@@ -223,6 +223,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(crate::tests::seeded_config())]
+
         #[test]
         fn client_logs_in_with_its_own_password_only(password in "[^\0]+", other in "[^\0]+") {
             let options = [("user_a".to_owned(), password.clone())].into();

@@ -1,8 +1,12 @@
 //! What the tests of several modules share, and the tests that span modules.
 
 mod secrets;
+#[path = "../../core/tests/seeded.rs"]
+mod seeded;
 
 use std::io::Write as _;
+
+pub(crate) use seeded::seeded_config;
 
 /// Says that the running test lacks `what`. The test harness would capture a `println!`.
 pub(crate) fn skip_test(what: &str) {

@@ -265,6 +265,8 @@ mod tests {
     use super::*;
 
     proptest! {
+        #![proptest_config(crate::tests::seeded_config())]
+
         #[test]
         fn index_and_fork_equal_a_btree_map(
             steps in proptest::collection::vec((0..60_u64, any::<bool>()), 0..600),

@@ -299,6 +299,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(crate::tests::seeded_config())]
+
         #[test]
         fn map_and_fork_equal_a_btree_map(
             steps in proptest::collection::vec((0..900_u16, 0..4_u8), 0..3_000),

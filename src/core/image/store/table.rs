@@ -261,6 +261,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(crate::tests::seeded_config())]
+
         #[test]
         fn table_and_forks_equal_a_btree_map(
             steps in proptest::collection::vec(step(), 0..900)

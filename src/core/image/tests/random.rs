@@ -217,6 +217,8 @@ fn assert_survives_a_snapshot(image: &Image) {
 }
 
 proptest! {
+    #![proptest_config(crate::tests::seeded_config())]
+
     #[test]
     fn valid_records_keep_invariants_and_forks(seed: u64, steps in 0..250_usize) {
         let mut rng = SplitMix::new(seed);

@@ -220,6 +220,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(crate::tests::seeded_config())]
+
         #[test]
         fn quoted_values_are_read_back(value in "[^\r\n]*") {
             let quoted = value.replace('\\', "\\\\").replace('"', "\\\"");

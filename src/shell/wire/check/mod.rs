@@ -795,7 +795,7 @@ pub(crate) mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(128))]
+        #![proptest_config(ProptestConfig { cases: 128, ..crate::tests::seeded_config() })]
 
         #[test]
         fn first_items_are_a_valid_body(seed: u64) {

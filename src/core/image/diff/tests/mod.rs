@@ -222,6 +222,8 @@ fn random_image(rng: &mut SplitMix, from: &Image, steps: usize, arbitrary: bool)
 }
 
 proptest! {
+    #![proptest_config(crate::tests::seeded_config())]
+
     #[test]
     fn difference_equals_that_of_two_maps(
         seed: u64, start in 0..150_usize, steps in 0..40_usize, arbitrary: bool,

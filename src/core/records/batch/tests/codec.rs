@@ -259,6 +259,8 @@ fn empty_batch_has_offsets_and_a_fault() {
 }
 
 proptest! {
+    #![proptest_config(crate::tests::seeded_config())]
+
     #[test]
     fn damaged_streams_do_not_panic(flips: Vec<(usize, u8)>, garbage: Vec<u8>) {
         let body = body(&[b"first".to_vec(), vec![7; 300], b"third".to_vec()]);

@@ -40,6 +40,8 @@ fn patched(at: usize, patch: &[u8]) -> Result<Batch, BatchFault> {
 }
 
 proptest! {
+    #![proptest_config(crate::tests::seeded_config())]
+
     #[test]
     fn batches_survive_encoding(
         fields: Vec<(Option<Vec<u8>>, Option<Vec<u8>>)>,

@@ -414,6 +414,8 @@ fn invalid_server_messages_rejected_like_java() {
 }
 
 proptest! {
+    #![proptest_config(crate::tests::seeded_config())]
+
     #[test]
     fn no_message_panics(
         mut message in proptest::collection::vec(any::<u8>(), 0..40),

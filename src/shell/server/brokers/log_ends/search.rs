@@ -156,6 +156,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(crate::tests::seeded_config())]
+
         #[test]
         fn finds_the_last_record_of_a_growing_log(
             epochs in prop::collection::btree_set(0..40, 1..8),

@@ -118,6 +118,8 @@ fn length_of_responses_is_limited() {
 }
 
 proptest! {
+    #![proptest_config(crate::tests::seeded_config())]
+
     #[test]
     fn random_responses_do_not_cause_a_panic(
         bytes: Vec<u8>,

@@ -14,6 +14,7 @@ use crate::storage::reader::Target;
 use crate::storage::tests::{batch, contents, copy, first_of_epoch, fixture, open, options, vote};
 use crate::storage::verify::metadata::Metadata;
 use crate::storage::{listing, verify};
+use crate::tests::seeded_config;
 
 /// The end of the last batch of the newest segment.
 fn end_of_log(dir: &Path) -> Offset {
@@ -97,8 +98,8 @@ fn randomly_damaged_directory_is_recovered_or_refused() {
         .map(|path| path.strip_prefix(source.path()).unwrap().to_path_buf())
         .collect();
     let mutation = (0..files.len(), 0..4_u8, any::<u16>(), any::<u8>());
-    let config = ProptestConfig::with_cases(80);
-    proptest!(config, |(mutations in prop::collection::vec(mutation, 1..4))| {
+    let mutations = prop::collection::vec(mutation, 1..4);
+    proptest!(ProptestConfig { cases: 80, ..seeded_config() }, |(mutations in mutations)| {
         let dir = tempfile::tempdir().unwrap();
         copy(source.path(), dir.path());
         for (file, how, place, value) in mutations {
@@ -233,8 +234,8 @@ fn crash_at_any_byte_keeps_synced_batches() {
         1 => any::<u8>().prop_map(Step::Truncate),
         1 => any::<u16>().prop_map(Step::Crash),
     ];
-    let config = ProptestConfig::with_cases(40);
-    proptest!(config, |(steps in prop::collection::vec(step, 1..80))| {
+    let steps = prop::collection::vec(step, 1..80);
+    proptest!(ProptestConfig { cases: 40, ..seeded_config() }, |(steps in steps)| {
         let dir = tempfile::tempdir().unwrap();
         let options = OpenOptions { segment_bytes: 2000, ..options(dir.path()) };
         let (log, _) = open(&options).unwrap();
