@@ -1,22 +1,35 @@
 //! A small cluster for tests of rules.
 
 mod bounds;
+pub(super) mod broker_states;
+mod every_node;
+mod interruptions;
 mod replayable;
 mod requests;
 mod rules;
+mod two_sources;
 mod works;
 
-use kafka_protocol::messages::{BrokerId, BrokerRegistrationRequest, broker_registration_request};
+use kafka_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
+use kafka_protocol::messages::{
+    BrokerId, BrokerRegistrationRequest, IncrementalAlterConfigsRequest, UnregisterBrokerRequest,
+    broker_registration_request,
+};
 use kafka_protocol::protocol::StrBytes;
 
-use super::{Context, Decision, Reply, Request, Settings, SoftState, View, decide};
-use crate::image::Image;
+use super::{Context, Decision, Reply, Request, Settings, SoftState, View, decide, text};
+use crate::image::{Image, Partition};
+use crate::keys::BROKER;
 use crate::records::{
     BrokerRegistrationChangeRecord, ConfigRecord, FeatureLevelRecord, PartitionChangeRecord,
-    PartitionRecord, Record, RegisterBrokerRecord, SupportedFeature, TopicRecord, VersionedRecord,
+    PartitionRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, SupportedFeature,
+    TopicRecord, VersionedRecord,
 };
 use crate::types::{
-    ApiError, Instant, NodeId, NoteKind, Now, Offset, Ticket, Timestamp, Uuid, features,
+    ApiError, Instant, NodeId, NoteKind, Now, Offset, PartitionId, Ticket, Timestamp, Uuid,
+    features,
 };
 
 /// The response to a request.
@@ -155,6 +168,23 @@ impl World {
         self.replay(&Record::Config(record).at(0));
     }
 
+    /// Sets or deletes a default of all brokers with a request, as an operator does.
+    pub(super) fn alter_default(&mut self, key: &str, value: Option<&str>) {
+        let (set, delete) = (0, 1);
+        let config = AlterableConfig::default()
+            .with_name(text(key))
+            .with_config_operation(if value.is_some() { set } else { delete })
+            .with_value(value.map(text));
+        let resource = AlterConfigsResource::default()
+            .with_resource_type(BROKER)
+            .with_configs(vec![config]);
+        let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+        let decision = self
+            .take(1, Request::IncrementalAlterConfigs(request))
+            .unwrap();
+        assert!(!decision.records.is_empty(), "{:?}", decision.reply);
+    }
+
     /// Finalizes a level.
     pub(super) fn feature(&mut self, name: &str, level: i16) {
         let record = FeatureLevelRecord {
@@ -188,6 +218,49 @@ impl World {
             partition.partition_id = index as i32;
             self.replay(&Record::Partition(partition).at(version));
         }
+    }
+
+    pub(super) fn remove_topic(&mut self, topic_id: Uuid) {
+        let record = RemoveTopicRecord {
+            topic_id,
+            ..RemoveTopicRecord::default()
+        };
+        self.replay(&Record::RemoveTopic(record).at(0));
+    }
+
+    /// Changes a partition of a topic.
+    pub(super) fn change_partition(
+        &mut self,
+        topic_id: Uuid,
+        partition_id: i32,
+        edit: impl FnOnce(&mut PartitionChangeRecord),
+    ) {
+        let mut record = PartitionChangeRecord {
+            topic_id,
+            partition_id,
+            ..PartitionChangeRecord::default()
+        };
+        edit(&mut record);
+        let version =
+            super::levels::metadata_version(&self.image).partition_change_record_version();
+        self.replay(&Record::PartitionChange(record).at(version));
+    }
+
+    pub(super) fn first_partition(&self, topic: &str) -> Partition<'_> {
+        let topic = self.image.topic_by_name(topic).unwrap();
+        topic.partition(PartitionId(0)).unwrap()
+    }
+
+    /// Removes a broker with a request.
+    pub(super) fn unregister(&mut self, id: i32) {
+        let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(id));
+        let (_, answer) = self.steps_of(0, Request::UnregisterBroker(request));
+        answer.unwrap();
+    }
+
+    /// Ends all sessions without fencing a broker, so that new processes can register.
+    pub(super) fn end_sessions(&mut self) {
+        while self.soft.brokers.take_expired(Instant::NEVER, 0).is_some() {}
     }
 
     /// Creates five topics with `size` equal partitions.

@@ -167,7 +167,7 @@ fn bad_value_is_refused_with_its_key_and_changes_nothing() {
         let resource = AlterConfigsResource::default()
             .with_resource_type(BROKER)
             .with_configs(vec![config]);
-        let request = km::IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+        let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
         let decision = world("a", "b")
             .take(1, Request::IncrementalAlterConfigs(request))
             .unwrap();

@@ -7,6 +7,7 @@ use crate::controller::brokers::signs;
 use crate::controller::partitions::election::UNCLEAN;
 use crate::controller::periodic;
 use crate::controller::safeguards::CrashSignal;
+use crate::controller::tests::broker_states::{self, BrokerState, SUBJECT};
 use crate::keys::{BROKER, CRASH_DETECTION, PROTECTIONS};
 use crate::types::PortState::{self, Accepts, Refuses, Unknown};
 
@@ -215,4 +216,179 @@ fn led_partitions_come_first_in_a_large_fencing() {
     world.settings.slice = 4;
     world.beat(2, |it| it.want_fence = true).unwrap();
     assert_eq!((world.led_by(2), world.memberships(2)), (0, 9));
+}
+
+#[test]
+fn only_refusal_acceptance_and_refusal_prove_a_crash() {
+    const RESULTS: [PortState; 3] = [Accepts, Refuses, Unknown];
+    for first in RESULTS {
+        for of_witness in RESULTS {
+            for confirmation in RESULTS {
+                let mut of_suspect = first;
+                let port = |id| {
+                    if id == 2 {
+                        return of_suspect;
+                    }
+                    of_suspect = confirmation;
+                    of_witness
+                };
+                let results = [first, of_witness, confirmation];
+                let is_proof = results == [Refuses, Accepts, Refuses];
+                assert_eq!(watched(Accepts).crash(2, port), is_proof, "{results:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn each_objection_counts_until_the_last_probe_is_answered() {
+    type Event = fn(&mut World);
+    let rows: [(&str, Event, bool); 9] = [
+        ("nothing", |_| {}, true),
+        ("heartbeat", |world| drop(world.beats(&[2])), false),
+        (
+            "heartbeat under overload",
+            |world| {
+                let request = Request::BrokerHeartbeat(BrokerHeartbeatRequest {
+                    broker_id: 2,
+                    broker_epoch: world.epoch(2),
+                    ..BrokerHeartbeatRequest::default()
+                });
+                world.rule(|view, soft| crate::controller::note_undecided(view, soft, &request));
+            },
+            false,
+        ),
+        ("new process", |world| world.broker(2, &[dir(2)]), false),
+        ("failover", |world| world.fail_over(&[2, 3, 4, 5, 6]), false),
+        ("stall", |world| world.now_ms += 1_600, false),
+        (
+            "detection off",
+            |world| world.config(BROKER, "", CRASH_DETECTION, "false"),
+            false,
+        ),
+        (
+            "unclean elections",
+            |world| world.config(2, "t", UNCLEAN, "true"),
+            false,
+        ),
+        (
+            "witness disconnects",
+            |world| world.sign(CrashSignal::Disconnected(NodeId(3))),
+            false,
+        ),
+    ];
+    for (name, event, is_fenced) in rows {
+        for step_of_event in 0..3 {
+            let mut world = five(&[2, 3]);
+            world.sign(CrashSignal::Disconnected(NodeId(2)));
+
+            // Each probe is under way when the event happens.
+            for (step, result) in [Refuses, Accepts, Refuses].into_iter().enumerate() {
+                let probes = &mut world.soft.safeguards.port_prober().outgoing_probes;
+                let probe = std::mem::take(probes).pop();
+                if step == step_of_event {
+                    event(&mut world);
+                    world.soft.safeguards.port_prober().outgoing_probes.clear();
+                }
+                if let Some(probe) = probe {
+                    world.sign(CrashSignal::Probed(probe, result));
+                }
+            }
+            assert_eq!(
+                world.is_down(2),
+                is_fenced,
+                "{name} in step {step_of_event}"
+            );
+        }
+    }
+}
+
+#[test]
+fn eligible_successor_must_be_a_witness_if_it_may_lead() {
+    use BrokerState::*;
+    for state in BrokerState::ALL {
+        // Whether broker 2 is fenced if the successor's port accepts, and if it is silent.
+        let expected = match state {
+            Active | Contested | Quarantined | Demoted | Cordoned => [true, false],
+            Late | NeverHeard => [false, false],
+            ShuttingDown | InheritedShutdown | Starting | Down => [true, true],
+            Unregistered | FailedDisk => [true, true],
+        };
+        let fenced = [Accepts, Unknown].map(|of_successor| {
+            let mut world = broker_states::cluster();
+            world.probes(200, |_| Accepts);
+            world.put_subject_in(state);
+            let last_in_sync = PartitionRecord {
+                eligible_leader_replicas: Some(vec![SUBJECT]),
+                ..partition(&[2, SUBJECT], &[2], 2)
+            };
+            world.topic("t", TOPIC, vec![last_in_sync]);
+
+            world.crash(2, |id| match id {
+                2 => Refuses,
+                SUBJECT => of_successor,
+                _ => Accepts,
+            })
+        });
+        assert_eq!(fenced, expected, "{state:?}");
+    }
+}
+
+#[test]
+fn at_most_three_witnesses_of_an_isr_are_tried() {
+    for (first_living, is_fenced) in [(3, true), (4, true), (5, true), (6, false)] {
+        let port = |id| if id < first_living { Refuses } else { Accepts };
+        assert_eq!(
+            five(&[2, 3, 4, 5, 6]).crash(2, port),
+            is_fenced,
+            "{first_living}"
+        );
+    }
+}
+
+/// A proxy in front of all brokers may admit them one by one.
+#[test]
+fn witness_that_has_failed_gets_no_second_probe() {
+    for failure in [Refuses, Unknown] {
+        let mut first_result = Some(failure);
+        let port = |id| match id {
+            2 => Refuses,
+            _ => first_result.take().unwrap_or(Accepts),
+        };
+        assert!(!five(&[2, 3]).crash(2, port), "{failure:?}");
+    }
+}
+
+#[test]
+fn witness_is_probed_at_the_listener_that_has_refused() {
+    for (of_witness, is_fenced) in [(Accepts, true), (Refuses, false)] {
+        let mut world = World::with_brokers(&[2, 3]);
+        world.add_proxy(2);
+        world.add_proxy(3);
+        world.beats(&[2, 3]);
+        world.probes(200, |_| Accepts);
+
+        let port = |id| if id == 2 { Refuses } else { of_witness };
+        assert_eq!(world.crash(2, port), is_fenced, "{of_witness:?}");
+    }
+}
+
+#[test]
+fn limit_is_a_third_of_the_brokers_that_ran_before_the_crashes() {
+    for (running, stopped, limit) in [(3, 0, 1), (4, 0, 2), (6, 0, 2), (7, 0, 3), (3, 4, 1)] {
+        let ids = Vec::from_iter(2..2 + running + stopped);
+        let (running, stopped) = ids.split_at(running as usize);
+        let mut world = World::with_brokers(&ids);
+        for id in stopped {
+            world.change(*id, |change| change.fenced = 1);
+        }
+        world.beats(running);
+        world.probes(200, |_| Accepts);
+
+        let mut fenced_count = 0;
+        for id in running {
+            fenced_count += usize::from(world.crash(*id, only(*id)));
+        }
+        assert_eq!(fenced_count, limit, "{running:?} beside {stopped:?}");
+    }
 }

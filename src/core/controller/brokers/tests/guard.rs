@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::controller::safeguards::{ShutdownDecision, ShutdownGuard};
+use crate::controller::tests::broker_states::{self, BrokerState, SUBJECT};
 use crate::keys::{BROKER, SHUTDOWN_GUARD as KEY};
 use crate::types::NoteKind;
 
@@ -195,4 +196,71 @@ fn broker_that_leads_nothing_ends_at_once() {
     let decision = world.beat(3, |it| it.want_shut_down = true).unwrap();
     assert_eq!(status(&decision), (true, true, true));
     assert_eq!(summaries(&decision)[0], "change v1 of 3, shutting down");
+}
+
+#[test]
+fn shutdown_waits_for_each_replica_that_is_unusable_but_can_return() {
+    use BrokerState::*;
+    for state in BrokerState::ALL {
+        let is_held = match state {
+            Late | NeverHeard | Contested | Quarantined => true,
+            ShuttingDown | InheritedShutdown | Starting | Down => true,
+            Active | Demoted | Cordoned => false,
+            Unregistered | FailedDisk => false,
+        };
+        let mut world = broker_states::cluster_with(state);
+        world.config(BROKER, "", KEY, "8000");
+        world.config(BROKER, "", "min.insync.replicas", "2");
+
+        // A broker in a controlled shutdown stays in some ISRs until the last step.
+        let is_in_sync = state.may_lead() || matches!(state, ShuttingDown | InheritedShutdown);
+        let replicas = [2, 4, SUBJECT];
+        let isr = if is_in_sync { &replicas[..] } else { &[2, 4] };
+        world.topic("t", TOPIC, vec![partition(&replicas, isr, 2)]);
+
+        assert_eq!(!world.may_go(2), is_held, "{state:?}");
+    }
+}
+
+/// Only the metadata shows the grant after these events, and the guard would now refuse it.
+#[test]
+fn granted_shutdown_is_not_held_when_the_controller_has_forgotten_it() {
+    let events: [fn(&mut World); 2] = [World::reset_soft, |world| {
+        let incarnation = world.image.broker(NodeId(2)).unwrap().incarnation;
+        world.register(2, incarnation.as_u128(), -1).unwrap();
+    }];
+    for forget in events {
+        let mut world = guarded(vec![on(&[2, 3, 4]); 3]);
+        world.settings.slice = 1;
+        assert!(world.may_go(2));
+
+        forget(&mut world);
+        world.now_ms = 4_501;
+        world.beats(&[4]);
+
+        let decision = world
+            .beat(2, |request| request.want_shut_down = true)
+            .unwrap();
+        assert_eq!(summaries(&decision), ["p0, isr [3, 4], leader 3"]);
+    }
+}
+
+#[test]
+fn limit_starts_again_when_the_wait_was_interrupted() {
+    type Event = fn(&mut World);
+    let rows: [(&str, Event, bool); 4] = [
+        ("nothing", |_| {}, true),
+        ("failover", World::reset_soft, false),
+        ("withdrawn request", |world| drop(world.beats(&[2])), false),
+        ("new process", |world| world.broker(2, &[dir(2)]), false),
+    ];
+    for (name, event, may_go) in rows {
+        let mut world = guarded(vec![partition(&[2, 3, 4], &[2, 3], 2)]);
+        assert!(!world.may_go(2));
+
+        event(&mut world);
+        world.now_ms = 8_000;
+        world.beats(&[3, 4]);
+        assert_eq!(world.may_go(2), may_go, "{name}");
+    }
 }

@@ -32,7 +32,7 @@ fn summaries(decision: &Decision) -> Vec<String> {
 }
 
 impl World {
-    fn beat(
+    pub(in crate::controller) fn beat(
         &mut self,
         id: i32,
         edit: impl FnOnce(&mut BrokerHeartbeatRequest),
@@ -49,14 +49,14 @@ impl World {
     }
 
     /// Plain heartbeats of some brokers; returns the records.
-    fn beats(&mut self, ids: &[i32]) -> Vec<String> {
+    pub(in crate::controller) fn beats(&mut self, ids: &[i32]) -> Vec<String> {
         let all = ids
             .iter()
             .map(|id| summaries(&self.beat(*id, |_| {}).unwrap()));
         all.collect::<Vec<_>>().concat()
     }
 
-    fn register(
+    pub(in crate::controller) fn register(
         &mut self,
         id: i32,
         incarnation: u128,
@@ -67,7 +67,7 @@ impl World {
     }
 
     /// Runs periodic work until `ms` and returns the records.
-    fn pass_until(&mut self, ms: u64) -> Vec<String> {
+    pub(in crate::controller) fn pass_until(&mut self, ms: u64) -> Vec<String> {
         let mut written = Vec::new();
         while self.now_ms < ms {
             self.now_ms += 100;

@@ -1,6 +1,7 @@
 //! A second process with the id of broker 1.
 
 use super::*;
+use crate::controller::tests::broker_states::{self, BrokerState, SUBJECT};
 use crate::controller::tests::state;
 use crate::keys::{BROKER, TRUSTED_DISKS};
 use crate::types::NoteKind;
@@ -107,5 +108,24 @@ fn second_process_is_noted_only_while_both_run() {
             count,
             "{steps}"
         );
+    }
+}
+
+#[test]
+fn foreign_directory_is_refused_for_each_unfenced_broker_with_a_recent_heartbeat() {
+    use BrokerState::*;
+    for state in BrokerState::ALL {
+        let is_refused = match state {
+            Active | NeverHeard | Contested | ShuttingDown | InheritedShutdown => true,
+            Quarantined | Demoted | Cordoned | FailedDisk => true,
+            Late | Starting | Down => false,
+            Unregistered => continue,
+        };
+        // The hold on replaced disks does not apply to a partition with one replica.
+        let mut world = broker_states::cluster_with(state);
+        world.topic("t", TOPIC, vec![partition(&[SUBJECT], &[SUBJECT], -1)]);
+
+        let result = world.report_directory(SUBJECT, FOREIGN, 1);
+        assert_eq!(result.is_err(), is_refused, "{state:?}");
     }
 }

@@ -6,6 +6,7 @@ use kafka_protocol::messages::{
 };
 
 use crate::controller::partitions::election::UNCLEAN;
+use crate::controller::tests::broker_states::{self, BrokerState, SUBJECT};
 use crate::controller::tests::{World, dir, partition, reply};
 use crate::controller::{Request, periodic};
 use crate::keys::{BROKER, PROTECTIONS, TRUSTED_DISKS};
@@ -16,7 +17,7 @@ const REFUSAL: ErrorCode = ErrorCode::LeaderNotAvailable;
 
 impl World {
     fn start_on(&mut self, id: i32, directory: Uuid) {
-        while self.soft.brokers.take_expired(Instant::NEVER, 0).is_some() {}
+        self.end_sessions();
         let request = self.registration(id, self.next_offset() as u128 + 100, -1);
         let request = Request::BrokerRegistration(request.with_log_dirs(vec![directory]));
         self.steps_of(4, request).1.unwrap();
@@ -266,5 +267,98 @@ fn removal_that_uncovers_an_opt_out_is_refused_during_a_hold() {
         assert_eq!(world.replace_defaults(&[cover]), None);
         assert_eq!(world.report_disk(1, 3), Err(REFUSAL));
         assert!(world.replace_defaults(&[]).is_some());
+    }
+}
+
+/// Whether the report of broker 2 is refused. It runs on a new disk, and shares a partition with
+/// the subject.
+fn is_held_beside(state: BrokerState, leader: i32) -> bool {
+    let mut world = broker_states::cluster();
+    world.start_on(2, dir(12));
+    world.beats(&[SUBJECT]);
+    world.put_subject_in(state);
+    world.topic(
+        "t",
+        TOPIC,
+        vec![partition(&[2, SUBJECT], &[SUBJECT], leader)],
+    );
+    world.report_disk(2, 1).is_err()
+}
+
+#[test]
+fn hold_protects_each_registered_replica_that_has_its_directory() {
+    for state in BrokerState::ALL {
+        let is_lost = matches!(state, BrokerState::Unregistered | BrokerState::FailedDisk);
+        assert_eq!(is_held_beside(state, -1), !is_lost, "{state:?}");
+    }
+}
+
+#[test]
+fn report_waits_while_the_leader_seems_dead() {
+    use BrokerState::{Contested, Late, NeverHeard};
+    for state in BrokerState::ALL
+        .into_iter()
+        .filter(|state| state.may_lead())
+    {
+        let seems_dead = matches!(state, Late | NeverHeard | Contested);
+        assert_eq!(is_held_beside(state, SUBJECT), seems_dead, "{state:?}");
+    }
+}
+
+#[test]
+fn report_that_may_be_outdated_must_be_repeated_after_the_hold() {
+    type Event = fn(&mut World);
+    let rows: [(&str, Event, usize); 3] = [
+        ("nothing", |_| {}, 3),
+        ("failover", World::reset_soft, 0),
+        (
+            "fencing",
+            |world| {
+                world.change(1, |change| change.fenced = 1);
+                world.work_for_a_moment();
+                world.change(1, |change| change.fenced = -1);
+            },
+            0,
+        ),
+    ];
+    for (name, event, elected_count) in rows {
+        let mut world = replaced(true);
+        assert_eq!(world.report_disk(1, 3), Err(REFUSAL));
+
+        event(&mut world);
+        world.config(BROKER, "", TRUSTED_DISKS, "1");
+        world.work_for_a_moment();
+        assert_eq!(world.led_by(1), elected_count, "{name}");
+
+        assert_eq!(world.report_disk(1, 3), Ok(vec![0; 3]), "{name}");
+        world.work_for_a_moment();
+        assert_eq!(world.led_by(1), 3, "{name}");
+    }
+}
+
+#[test]
+fn opt_out_is_refused_for_an_offline_partition_or_a_refused_report_alone() {
+    for (replicas, leader, has_report, is_refused) in [
+        (&[1, 2][..], 2, false, false),
+        (&[1, 2], 2, true, true),
+        (&[1, 2], -1, false, true),
+        (&[2], -1, false, false),
+    ] {
+        // Broker 2 has sent no heartbeat to this controller, so it seems dead.
+        let mut world = World::with_brokers(&[1, 2]);
+        world.topic("t", TOPIC, vec![partition(replicas, &[2], leader)]);
+        world.reset_soft();
+        world.start_on(1, dir(11));
+        if has_report {
+            assert_eq!(world.report_disk(1, 1), Err(REFUSAL));
+        }
+
+        let lines = [(PROTECTIONS, "false"), ("min.insync.replicas", "1")];
+        let refusal = world.replace_defaults(&lines);
+        assert_eq!(
+            refusal.is_some(),
+            is_refused,
+            "{replicas:?}, {leader}, {has_report}: {refusal:?}"
+        );
     }
 }

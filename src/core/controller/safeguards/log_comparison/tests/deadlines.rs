@@ -25,7 +25,7 @@ fn after_power_cut() -> World {
 }
 
 impl World {
-    fn ready(&mut self, ids: &[i32]) {
+    pub(super) fn ready(&mut self, ids: &[i32]) {
         for &broker_id in ids {
             let heartbeat = BrokerHeartbeatRequest {
                 broker_id,
@@ -38,7 +38,7 @@ impl World {
     }
 
     /// Returns the second in which all partitions have leaders, or `limit_s`.
-    fn elected_by(&mut self, limit_s: u64, brokers: Brokers) -> u64 {
+    pub(super) fn elected_by(&mut self, limit_s: u64, brokers: Brokers) -> u64 {
         while self.led_by(-1) > 0 && self.now_ms < limit_s * 1_000 {
             self.advance(brokers);
         }

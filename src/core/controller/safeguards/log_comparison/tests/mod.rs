@@ -1,6 +1,7 @@
 //! Queries, refusals and requested elections. The model twins compare outcomes with Java's.
 
 mod deadlines;
+mod steps;
 
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::{ElectLeadersRequest, TopicName, UnregisterBrokerRequest};

@@ -1,6 +1,9 @@
 //! Verdicts and actions with Kafka's default timeouts. The simulation combines these faults.
 
+mod actions;
 mod cluster;
+mod observed;
+mod probation;
 
 use std::collections::BTreeSet;
 
