@@ -157,8 +157,8 @@ impl World {
         });
     }
 
-    /// Begins a controlled shutdown. A broker that leads nothing would be fenced at once, so it gets
-    /// a topic for that moment.
+    /// Begins a controlled shutdown. A broker that leads nothing would be fenced at once, so it
+    /// gets a topic for that moment.
     pub(super) fn begin_shutdown(&mut self, id: i32) {
         let topic = Uuid::from_u128(0x7f);
         self.topic("led", topic, vec![partition(&[id], &[id], id)]);

@@ -1,13 +1,14 @@
 //! Rules that range over all brokers or controllers, with a row for each state of a node.
 //!
-//! The tests of the shutdown guard, crash detection, holds and log comparisons have such tables too.
+//! The tests of the shutdown guard, crash detection, holds and comparisons have such tables too.
 
 use kafka_protocol::messages::alter_partition_request::{PartitionData, TopicData};
+use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{
-    AlterPartitionRequest, BrokerId, CreateTopicsRequest, ElectLeadersRequest,
-    UpdateFeaturesRequest,
+    AlterPartitionRequest, BrokerId, CreatePartitionsRequest, CreateTopicsRequest,
+    ElectLeadersRequest, UpdateFeaturesRequest,
 };
 
 use super::broker_states::BrokerState::{self, *};
@@ -166,6 +167,49 @@ fn new_topic_that_needs_all_brokers_uses_each_as_far_as_its_state_allows() {
 
         let roles = [placed, assigned].map(|topic| create(state, topic));
         assert_eq!(roles, expected, "{state:?}");
+    }
+}
+
+#[test]
+fn added_partitions_prefer_an_empty_broker_only_if_it_should_get_more() {
+    const TOPIC_COUNT: usize = 12;
+    for state in BrokerState::ALL {
+        let is_preferred = match state {
+            Active | Late | NeverHeard | Contested | FailedDisk => true,
+            Quarantined | Demoted | Cordoned => false,
+            ShuttingDown | InheritedShutdown | Starting | Down | Unregistered => false,
+        };
+        let mut world = cluster_with(state);
+        for index in 0..TOPIC_COUNT {
+            let name = format!("t{index}");
+            let existing = OTHERS
+                .repeat(2)
+                .into_iter()
+                .map(|id| partition(&[id], &[id], id));
+            world.topic(
+                &name,
+                Uuid::from_u128(0x100 + index as u128),
+                existing.collect(),
+            );
+
+            let grown = CreatePartitionsTopic::default()
+                .with_name(text(&name).into())
+                .with_count(7)
+                .with_assignments(None);
+            let request = CreatePartitionsRequest::default().with_topics(vec![grown]);
+            world.take(3, Request::CreatePartitions(request)).unwrap();
+        }
+
+        // As in Java, a request fails if its random share falls to an inherited shutdown.
+        let are_all_added = world.image.partition_count() == 7 * TOPIC_COUNT;
+        assert!(are_all_added || state == InheritedShutdown, "{state:?}");
+
+        // Another usable broker gets only its random share.
+        assert_eq!(
+            world.led_by(SUBJECT) == TOPIC_COUNT,
+            is_preferred,
+            "{state:?}"
+        );
     }
 }
 

@@ -1,6 +1,6 @@
 //! Rules that read both the metadata and the soft state, with each of the two alone.
 //!
-//! A failover leaves only the metadata. An operator's change of a config leaves only the soft state.
+//! A failover leaves only the metadata. A deleted config leaves only the soft state.
 //! The tables of `every_node` have further rows of this kind.
 
 use super::broker_states::{BrokerState, OTHERS, SUBJECT, cluster_with};

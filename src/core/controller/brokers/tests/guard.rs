@@ -222,7 +222,7 @@ fn shutdown_waits_for_each_replica_that_is_unusable_but_can_return() {
     }
 }
 
-/// Only the metadata shows the grant after these events, and the guard would now refuse it.
+/// Only the metadata shows the grant after these events, and the guard would hold a new request.
 #[test]
 fn granted_shutdown_is_not_held_when_the_controller_has_forgotten_it() {
     let events: [fn(&mut World); 2] = [World::reset_soft, |world| {

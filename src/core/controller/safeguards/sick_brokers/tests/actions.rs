@@ -1,4 +1,4 @@
-//! The checks between a verdict and the last move, with each possible result of each check.
+//! The checks from a verdict to the last move, with each possible result of each check.
 
 use super::cluster::{Cluster, Fault};
 use super::observed::{FIRST, Observed, TOPIC};
@@ -7,12 +7,66 @@ use crate::controller::safeguards::sick_brokers::fault_isolation::UnreachableLea
 use crate::controller::safeguards::sick_brokers::quarantine::Quarantine;
 use crate::controller::tests::broker_states::{self, BrokerState, SUBJECT};
 use crate::controller::tests::{World, dir, partition};
-use crate::keys::{BROKER, SICK_ACTION, SICK_BROKERS};
+use crate::keys::{self, BROKER, SICK_ACTION, SICK_BROKERS};
 use crate::records::PartitionRecord;
 use crate::types::log_end::{LogAnswer, LogEnd};
 use crate::types::{Illness, Instant, NodeId};
 
 type Event = fn(&mut Observed);
+
+#[test]
+fn each_pattern_without_a_failed_leader_has_its_verdict() {
+    use Fault::{DataFiles, Link, Metadata, None, Pause, Unreachable};
+    use Illness::{Lagging, Outdated, Unknown};
+    for (faults, expected) in [
+        ([None, None, None], &[][..]),
+        ([Pause, None, None], &[]),
+        ([Metadata, None, None], &[(1, Outdated)]),
+        // Nobody is ahead of the others.
+        ([Metadata, Metadata, Metadata], &[]),
+        ([None, None, Link], &[(3, Lagging)]),
+        ([None, DataFiles, DataFiles], &[(2, Unknown), (3, Unknown)]),
+        (
+            [Unreachable; 3],
+            &[(1, Unknown), (2, Unknown), (3, Unknown)],
+        ),
+    ] {
+        let [(_, mut cluster), ..] = Cluster::all("report");
+        cluster.faults[1..].copy_from_slice(&faults);
+        cluster.within(20, |_| false);
+
+        let diagnoses = cluster.world.soft.safeguards.sick_brokers.diagnoses();
+        let verdicts = diagnoses
+            .iter()
+            .map(|diagnosis| (diagnosis.broker.0, diagnosis.illness));
+        assert_eq!(Vec::from_iter(verdicts), expected, "{faults:?}");
+    }
+}
+
+/// The producer writes to one partition at a time, so the two stalls follow each other. The leader
+/// itself would drop the follower only after 30 s.
+#[test]
+fn lagging_follower_leaves_only_the_isrs_that_can_spare_it() {
+    for (action, min_isr, memberships) in [
+        ("failover", "2", 4),
+        ("failover", "3", 6),
+        ("report", "2", 6),
+    ] {
+        let [(_, mut cluster), ..] = Cluster::all(action);
+        cluster
+            .world
+            .config(keys::TOPIC, "t", "min.insync.replicas", min_isr);
+        cluster.faults[3] = Fault::Link;
+
+        assert!(!cluster.within(25, Cluster::has_list));
+        assert_eq!(
+            cluster.world.memberships(3),
+            memberships,
+            "{action}, {min_isr}"
+        );
+        assert_eq!([1, 2, 3].map(|id| cluster.world.led_by(id)), [2; 3]);
+    }
+}
 
 #[test]
 fn another_running_broker_in_trouble_blocks_the_failover() {

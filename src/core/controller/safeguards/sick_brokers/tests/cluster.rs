@@ -33,6 +33,8 @@ pub(super) enum Fault {
     DataFiles,
     Metadata,
     Unreachable,
+    /// The broker cannot fetch from broker 1.
+    Link,
     Pause,
 }
 
@@ -150,7 +152,9 @@ impl Cluster {
         logs.ends[leader] += i64::from(writes(leader) && it.isr().len() > 1 && !(0..6).any(waits));
         let mut isr = it.isr().to_vec();
         for id in (1..=3).filter(|id| *id != leader) {
-            if writes(id) && !matches!(faults[leader], Fault::Unreachable | Fault::Pause) {
+            let is_cut_off = matches!(faults[leader], Fault::Unreachable | Fault::Pause)
+                || (faults[id] == Fault::Link && leader == 1);
+            if writes(id) && !is_cut_off {
                 (logs.ends[id], logs.has_fetched[id]) = (logs.ends[leader], true);
                 isr.extend(Some(id as i32).filter(|id| !it.isr().contains(id)));
             }
