@@ -101,7 +101,7 @@ fn check_change(
         return logs_compared::holds(it, soft, &found, &new);
     }
     if causes == 0
-        && let Some(event) = sick_brokers_moved::cause(it, alibis, &found, &new)
+        && let Some(event) = sick_brokers_moved::cause(it, soft, alibis, &found, &new)
     {
         return it.count(event);
     }
@@ -131,9 +131,9 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, alibis: &Alibis) {
                 let id = change.broker_id;
                 is_expired(it, soft, id)
                     || soft.leaving.contains(&id)
-                    || sick_brokers_moved::is_hung(it, alibis, id)
+                    || sick_brokers_moved::may_fence(it, alibis, id)
             }
-            Record::Config(record) => sick_brokers_moved::may_list(it, alibis, record),
+            Record::Config(record) => sick_brokers_moved::may_list(it, soft, alibis, record),
             Record::BrokerRegistrationChange(change) => {
                 let (id, left) = (change.broker_id, &change.log_dirs);
                 let old = model::broker(it.before, id).map(|it| &it.directories);

@@ -1,20 +1,50 @@
 //! A broker is fenced before the end of its session only on complete evidence, with no heartbeat
-//! since: its connections have closed or the controller is new, its port has refused after it had
-//! accepted in this epoch, and then the port of another broker has accepted. Each ISR keeps such a
-//! broker, which has missed no heartbeat. At most a third of the brokers, rounded up, is down like
-//! that, and no election is unclean. Unless a key asks for it, the broker has no replica of a topic
-//! with unclean elections. The signs may be false: all other laws must hold anyway.
+//! since. The numbers are those of the conditions in `safeguards/crash_detection`.
+//!
+//! 1. Its connections have closed, or it has not even fetched from a new controller. The controller
+//!    has not stalled in the last two heartbeat intervals.
+//! 2. Its port has refused after it had accepted in this epoch.
+//! 3. Then the port of another broker has accepted, and then its own has refused again. In each of
+//!    its ISRs, one such witness can take over, and no possible successor has missed a heartbeat.
+//! 4. At most a third of the brokers, rounded up, is down like that.
+//! 5. No election is unclean.
+//! 6. Unless a config asks for it, the broker has no replica of a topic with unclean elections.
+//!
+//! The signs may be false: all other laws must hold anyway. The laws cannot tell which probes
+//! belong together, so only unit tests check that all listeners of an unseen broker must refuse.
 
 use std::collections::BTreeSet;
 
+use kraftd_core::controller::Settings;
 use kraftd_core::controller::safeguards::CrashSignal;
 use kraftd_core::keys::CRASH_DETECTION;
 use kraftd_core::records::Record;
-use kraftd_core::types::PortState;
+use kraftd_core::types::{NodeId, PortState};
 
 use super::model::{self, Found};
 use super::partitions_changed::Plan;
 use super::{Decision, Soft};
+
+/// A heartbeat counts as missed if it is overdue by this time.
+const HEARTBEAT_TOLERANCE_MS: u64 = 500;
+
+/// Notes a stall if the controller's last call is so long ago that its NoOp record is far overdue.
+pub(super) fn note_call(settings: &Settings, soft: &mut Soft, now: u64) {
+    let previous_call = soft.last_call.replace(now).unwrap_or(now);
+    let tolerance_ms = (settings.heartbeat_interval_ms / 2).max(500);
+    let noop_ms = settings.idle_interval_ms;
+    if noop_ms > 0 && now > previous_call + noop_ms + tolerance_ms {
+        soft.stall_ends.push(now);
+    }
+}
+
+/// After a fetch, a broker's silence towards a new controller is no longer evidence of a crash.
+pub(super) fn note_fetch(soft: &mut Soft, id: NodeId) {
+    let evidence = soft.evidence.get(&id.0);
+    if evidence.is_some_and(|evidence| !evidence.is_disconnected) {
+        soft.evidence.remove(&id.0);
+    }
+}
 
 pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &CrashSignal) {
     let (probe, state) = match sign {
@@ -45,10 +75,24 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &CrashSignal) 
         .0;
     let evidence = soft.evidence.remove(&id).unwrap_or_default();
     law!(
-        !evidence.witnesses.is_empty() && probe.address.is_some(),
+        !evidence.witnesses.is_empty() && probe.address.is_some() && probe.epoch.0 == epoch,
         "broker {id} is fenced without evidence at {}",
         it.begin
     );
+    law!(
+        state == PortState::Refuses,
+        "broker {id} is fenced at {}, although its last probe has the result {state:?}",
+        it.begin
+    );
+
+    let distrust_ms = 2 * it.settings.heartbeat_interval_ms;
+    let is_recent_stall = |end: &u64| (*end..end + distrust_ms).contains(&now);
+    law!(
+        !soft.stall_ends.iter().any(is_recent_stall),
+        "broker {id} is fenced at {} by a controller that has just stalled",
+        it.begin
+    );
+
     let is_chosen = it.settings.static_configs.contains_key(CRASH_DETECTION);
     for found in Found::all(it.before, |state| state.replicas().contains(&id)) {
         law!(
@@ -78,12 +122,17 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &CrashSignal) 
 }
 
 fn leave_partitions(it: &mut Decision<'_>, soft: &Soft, id: i32, witnesses: &BTreeSet<i32>) {
-    let is_alive = |id: &i32| {
+    let timeout_ms = it.settings.heartbeat_interval_ms + HEARTBEAT_TOLERANCE_MS;
+    let has_heartbeat = |id: &i32| {
         let contact =
             model::broker(it.before, *id).and_then(|it| soft.contacts.get(&(*id, it.epoch.0)));
-        let is_recent = |at: &u64| it.now.instant.0 - at <= it.settings.heartbeat_interval_ms + 500;
-        witnesses.contains(id) && contact.is_some_and(is_recent)
+        contact.is_some_and(|at| it.now.instant.0 - at <= timeout_ms)
     };
+    let is_alive = |id: &i32| witnesses.contains(id) && has_heartbeat(id);
+
+    // The fencing of an earlier crash can still be under way, so that its broker looks active.
+    let is_accounted_for = |id: &i32| has_heartbeat(id) || soft.crashed.contains_key(id);
+
     let mut plan = Plan::default();
     for found in Found::all(it.before, |it| it.isr().contains(&id)) {
         let due = found.left_by(id, false);
@@ -94,9 +143,17 @@ fn leave_partitions(it: &mut Decision<'_>, soft: &Soft, id: i32, witnesses: &BTr
             is_clean || !found.allows_unclean(),
             "the crash of {id} turns {old:?} into {new:?}"
         );
+
+        let is_alone = old.isr == [id];
+        let mut successors = model::without(if is_alone { &old.elr } else { &old.isr }, &[id]);
+        successors.retain(|successor| found.may_lead(*successor));
         law!(
-            old.isr == [id] || old.isr.iter().any(is_alive),
+            (is_alone && successors.is_empty()) || successors.iter().any(is_alive),
             "the crash of {id} leaves no living member in {old:?}"
+        );
+        law!(
+            successors.iter().all(is_accounted_for),
+            "the crash of {id} leaves a silent member in {old:?}"
         );
         plan.add(&found, due);
     }

@@ -90,12 +90,19 @@ pub(super) struct Requests {
     pub refusals: Vec<u64>,
     /// So many of them precede the last heartbeat.
     pub outlived: usize,
+    pub has_heartbeat: bool,
 }
 
 impl Requests {
     pub(super) fn heartbeat(&mut self, failed: &[kraftd_core::types::Uuid]) {
         self.failed.extend(failed);
         self.outlived = self.refusals.len();
+        self.has_heartbeat = true;
+    }
+
+    /// Whether the last word from this broker id is a heartbeat, and not a refused registration.
+    pub(super) fn ends_with_heartbeat(&self) -> bool {
+        self.has_heartbeat && self.outlived == self.refusals.len()
     }
 
     pub(super) fn refusal(&mut self, now: u64) {
@@ -128,6 +135,12 @@ pub(super) struct Soft {
     pub evidence: BTreeMap<i32, Evidence>,
     /// The epoch and the time of each fencing for a crash, until a heartbeat.
     pub crashed: BTreeMap<i32, (i64, u64)>,
+    /// When the controller was last called.
+    pub last_call: Option<u64>,
+    /// The times at which the controller has run again after a stall.
+    pub stall_ends: Vec<u64>,
+    /// Since when this controller knows each broker as listed as sick.
+    pub listed_since: BTreeMap<i32, u64>,
     /// Requests that need further steps, with their versions.
     pub works: BTreeMap<Ticket, (i16, Request)>,
     /// Brokers whose replicas may have come online without an election.

@@ -1,7 +1,9 @@
 //! AssignReplicasToDirs (KIP-858). A broker can move only its own replicas. Each gets its new
 //! directory, and one in an offline directory then leaves the ISR and the leadership. A replica
 //! on a new disk waits for a leader while another one has kept its directory, unless the topic
-//! allows unclean elections. A request of which all replicas wait fails as a whole.
+//! allows unclean elections. In such a partition, a report also waits if it can come from a process
+//! that has not registered yet, or if it brings a replica online under a leader that seems dead. A
+//! request of which all replicas wait fails as a whole.
 
 use std::collections::BTreeMap;
 
@@ -9,6 +11,7 @@ use kafka_protocol::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirs
 use kraftd_core::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED, is_reserved};
 use kraftd_core::types::{ErrorCode as Code, Uuid};
 
+use super::decision::Requests;
 use super::model::{self, Found, Key, State};
 use super::partitions_changed::{Due, Election, Plan, Wish};
 use super::second_processes::{REFUSED, must_refuse};
@@ -50,6 +53,23 @@ impl Found<'_> {
             && self.is_guarded_from(id)
     }
 
+    /// The part of [`Self::may_be_early`] that leaves a controller no choice.
+    fn is_early(&self, id: i32, directory: Uuid, is_absent: impl Fn(i32) -> bool) -> bool {
+        let broker = model::broker(self.image, id).expect("a registered broker");
+        let is_registered = |directory| broker.directories.contains(&directory);
+        let is_unknown = !model::is_online(broker, directory);
+        let old_directory = self.old.directory(id);
+        let is_moved = old_directory.is_some_and(|old| old != directory && is_registered(old));
+        let comes_online = !self.is_online(id) && is_registered(directory);
+
+        let may_be_unregistered = (is_unknown || is_moved) && is_absent(id);
+        let has_dead_leader = comes_online && is_absent(self.old.leader);
+        (may_be_unregistered || has_dead_leader)
+            && !is_reserved(directory)
+            && self.old.replicas.len() > 1
+            && self.is_guarded_from(id)
+    }
+
     fn with_directory(&self, id: i32, directory: Uuid) -> State {
         let mut new = self.old.clone();
         new.set_directory(id, directory);
@@ -87,6 +107,21 @@ fn is_absent(it: &Decision<'_>, soft: &Soft, id: i32) -> bool {
     model::broker(it.before, id).is_some_and(|broker| {
         !soft.heard.contains(&id) || soft.contacts.get(&(id, broker.epoch.0)).is_none_or(is_old)
     })
+}
+
+/// The part of [`is_absent`] that the controller surely knows. It also counts the heartbeats that
+/// it has refused because of its load, and a fencing resets what it knows of a broker.
+fn is_surely_absent(it: &Decision<'_>, soft: &Soft, id: i32) -> bool {
+    let Some(broker) = model::broker(it.before, id) else {
+        return false;
+    };
+    let key = (id, broker.epoch.0);
+    let is_old = |at: &u64| it.now.instant.0 - at > it.settings.session_timeout_ms / 2;
+    let is_heard = soft
+        .requests
+        .get(&key)
+        .is_some_and(Requests::ends_with_heartbeat);
+    soft.contacts.get(&key).is_none_or(is_old) || (!broker.fenced && !is_heard)
 }
 
 fn codes_of(reply: &AssignReplicasToDirsResponse) -> Vec<i16> {
@@ -137,6 +172,7 @@ pub(super) fn holds(
         let topic = image.topic_by_id(key.0);
         let found = Found::new(image, topic, key.1);
         let absent = |id| is_absent(it, soft, id);
+        let surely_absent = |id| is_surely_absent(it, soft, id);
         let due = match &found {
             None if topic.is_none() => Some((Code::UnknownTopicId, "directory of no topic")),
             None => Some((Code::UnknownTopicOrPartition, "directory of no partition")),
@@ -147,6 +183,7 @@ pub(super) fn holds(
                 continue;
             }
             Some(found) if found.old.replicas.contains(&id) => (found.must_hold(id, directory)
+                || found.is_early(id, directory, surely_absent)
                 || (code == refusal
                     && (found.may_hold(id, directory)
                         || found.may_be_early(id, directory, absent))))

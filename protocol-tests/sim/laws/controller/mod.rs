@@ -140,10 +140,11 @@ impl Ledger {
     /// The controller has committed and answered everything below `end`, and its next timer is at
     /// `wakeup`.
     pub(crate) fn settled(&mut self, context: &mut Context<'_>, end: Offset, times: (u64, u64)) {
+        let (now, wakeup) = times;
+        crashes_fenced::note_call(context.settings, &mut self.soft, now);
         while self.entries.front().is_some_and(|it| it.offsets.1 <= end) {
             self.check_next(context, None);
         }
-        let (now, wakeup) = times;
         if self.end == end && now < wakeup {
             let image = context.log.at(end);
             background_work::is_done(
@@ -183,6 +184,7 @@ impl Ledger {
         match entry.cause {
             Cause::Activation => {
                 heartbeats_answered::activated(it, soft);
+                sick_brokers_moved::activated(it, soft);
                 it.doubts.activated(it.after, it.now.instant.0);
             }
             Cause::Request(_, _, request) if entry.is_refused => {
@@ -207,7 +209,10 @@ impl Ledger {
             }
             Cause::Sign(sign) => crashes_fenced::holds(it, soft, &sign),
             Cause::Query(query) => return logs_compared::queried(it, &query),
-            Cause::Fetch(id) => return logs_compared::fetched(it, id),
+            Cause::Fetch(id) => {
+                crashes_fenced::note_fetch(soft, id);
+                return logs_compared::fetched(it, id);
+            }
             Cause::LogEnds(answered) => logs_compared::answered(it, *answered),
             Cause::Background(alibis) => background_work::holds(it, soft, &alibis),
             Cause::End(_) => {}

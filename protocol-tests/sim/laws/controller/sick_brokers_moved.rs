@@ -1,22 +1,44 @@
 //! What `kraftd.sick.broker.action=failover` may write. Any other value only empties the list.
 //!
-//! * Only a broker that was hung or unreachable a short time ago is listed, and only while no other
-//!   listed broker is active. Only a hung one is fenced.
+//! * Only an active broker that was hung or unreachable a short time ago is listed, and only while
+//!   no other listed broker is active. Only a hung one is fenced, after it has left all ISRs.
 //! * Each change leaves the partition with an active leader from its ISR or ELR.
 //! * A leader changes only if the old or the new one is listed. A listed broker gets a partition
 //!   only from a leader that could take none of its other partitions.
 //! * An ISR loses at most one member. Unless that one is listed and hung, the ISR keeps its minimum
-//!   and a second candidate.
+//!   and a second candidate. A hung follower stays in an ISR of exactly the minimum size.
+//! * A listed broker is tried as a leader, or leaves the list, only after a backoff of at least
+//!   `replica.lag.time.max.ms` at this controller. It leaves the list only while it is active, or
+//!   no longer registered. A demoted broker is never tried.
 
-use kraftd_core::keys::SICK_BROKERS;
+use kraftd_core::keys::{REPLICA_LAG, SICK_BROKERS};
 use kraftd_core::records::ConfigRecord;
 
-use super::Decision;
 use super::model::{self, Found, NO_LEADER, State, without};
 use super::partitions_changed::Election;
+use super::{Decision, Soft};
 use crate::laws::only_sick_listed::{Alibis, LISTED, listed, may_act};
 
-pub(super) fn may_list(it: &mut Decision<'_>, alibis: &Alibis, record: &ConfigRecord) -> bool {
+/// A new controller starts the backoff of each listed broker again.
+pub(super) fn activated(it: &Decision<'_>, soft: &mut Soft) {
+    let ids = listed(it.after).into_iter();
+    soft.listed_since = ids.map(|id| (id, it.now.instant.0)).collect();
+}
+
+/// Whether the shortest backoff of the listed broker `id` has passed.
+fn has_waited(it: &Decision<'_>, soft: &Soft, id: i32) -> bool {
+    let lag = it.settings.static_configs.get(REPLICA_LAG);
+    let backoff_ms = lag.map_or(30_000, |ms| ms.parse().expect("a number"));
+    let since = soft.listed_since.get(&id);
+    since.is_none_or(|since| it.now.instant.0 >= since + backoff_ms)
+}
+
+pub(super) fn may_list(
+    it: &mut Decision<'_>,
+    soft: &mut Soft,
+    alibis: &Alibis,
+    record: &ConfigRecord,
+) -> bool {
     let (old, new) = (listed(it.before), listed(it.after));
     for id in without(&new, &old) {
         law!(
@@ -29,8 +51,22 @@ pub(super) fn may_list(it: &mut Decision<'_>, alibis: &Alibis, record: &ConfigRe
             it.begin
         );
         let active = new.iter().filter(|id| model::is_active(it.before, **id));
-        law!(active.count() == 1, "{new:?} are listed at once");
+        law!(
+            active.eq([&id]),
+            "{new:?} are listed, but {id} is not the only active one"
+        );
+        soft.listed_since.insert(id, it.now.instant.0);
         it.count(LISTED);
+    }
+
+    for id in without(&old, &new) {
+        let is_obsolete =
+            !may_act(it.before, it.settings) || model::broker(it.before, id).is_none();
+        law!(
+            is_obsolete || (model::is_active(it.before, id) && has_waited(it, soft, id)),
+            "{id} leaves the list too early, at offset {}",
+            it.begin
+        );
     }
     if new.is_empty() && may_act(it.before, it.settings) {
         it.count("sick broker leaves the list");
@@ -38,7 +74,12 @@ pub(super) fn may_list(it: &mut Decision<'_>, alibis: &Alibis, record: &ConfigRe
     record.name == SICK_BROKERS && old != new
 }
 
-pub(super) fn is_hung(it: &Decision<'_>, alibis: &Alibis, id: i32) -> bool {
+pub(super) fn may_fence(it: &Decision<'_>, alibis: &Alibis, id: i32) -> bool {
+    let mut partitions = it.before.partitions();
+    is_hung(it, alibis, id) && !partitions.any(|found| found.state.isr().contains(&id))
+}
+
+fn is_hung(it: &Decision<'_>, alibis: &Alibis, id: i32) -> bool {
     may_act(it.before, it.settings)
         && listed(it.before).contains(&id)
         && !alibis.not_hung.contains(&id)
@@ -55,6 +96,7 @@ fn results_in(found: &Found<'_>, isr: Vec<i32>, new: &State) -> bool {
 /// The event to count, if the change is allowed.
 pub(super) fn cause(
     it: &Decision<'_>,
+    soft: &Soft,
     alibis: &Alibis,
     found: &Found<'_>,
     new: &State,
@@ -74,7 +116,9 @@ pub(super) fn cause(
             _ if results_in(found, old.isr.iter().rev().copied().collect(), new) => {
                 Some("disks of followers tested")
             }
-            _ if is_for_hung => Some("hung follower leaves an ISR"),
+            _ if is_for_hung && old.isr.len() != found.own_min_isr() => {
+                Some("hung follower leaves an ISR")
+            }
             Some(_) if has_spare => Some("spare follower leaves an ISR"),
             _ => None,
         };
@@ -93,6 +137,12 @@ pub(super) fn cause(
                 count <= 1,
                 "{} is tried with {count} partitions",
                 new.leader
+            );
+            law!(
+                has_waited(it, soft, new.leader) && !found.is_demoted(new.leader),
+                "{} is tried during its backoff or demotion, at offset {}",
+                new.leader,
+                it.begin
             );
             Some("listed broker tried as a leader")
         }
