@@ -1,5 +1,5 @@
-//! The core as a whole, where a test needs each output. The scenarios in `protocol-tests` and the
-//! simulation cover the rest.
+//! The core as a whole, where a test needs each output. `classic/` has the rules of Raft's paper.
+//! The scenarios in `protocol-tests` and the simulation cover the rest.
 
 mod basics;
 mod voters;
@@ -141,6 +141,7 @@ pub(super) fn begin_quorum_epoch(leader: i32, epoch: i32) -> Request {
 
 mod any_peer;
 mod backoff;
+mod classic;
 mod download;
 mod failover;
 mod follower;
