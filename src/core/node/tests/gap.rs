@@ -18,7 +18,7 @@ fn epochs(image: &Image) -> Vec<[i32; 2]> {
 }
 
 /// Node 1 of two wins an election after a jump. It writes one partition in each step.
-fn elected(log: &[(Offset, Offset, Bytes)], epoch: i32, is_unproven: bool) -> Bench {
+pub(super) fn elected(log: &[(Offset, Offset, Bytes)], epoch: i32, is_unproven: bool) -> Bench {
     let state = QuorumState {
         epoch: Epoch(epoch),
         ..QuorumState::default()

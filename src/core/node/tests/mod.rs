@@ -6,6 +6,7 @@ mod current;
 mod elections;
 mod following;
 mod gap;
+mod interruptions;
 mod invalid_records;
 mod leading;
 mod limits;

@@ -20,7 +20,7 @@ impl Bench {
     }
 
     /// Node 9 grants every vote until this node leads, and responds to no other request.
-    fn win(&mut self) {
+    pub(super) fn win(&mut self) {
         self.win_with(None);
     }
 
@@ -75,7 +75,7 @@ impl Bench {
     }
 
     /// Node 9 fetches from this offset.
-    fn has(&mut self, from: Offset) {
+    pub(super) fn has(&mut self, from: Offset) {
         self.tickets += 1;
         let raft = self.node.raft();
         let fetch = FetchRequest {

@@ -112,3 +112,58 @@ fn unsupported_upgrade_writes_no_record() {
     assert_eq!(bench.result(ticket), (95, text.to_owned()));
     assert_eq!(bench.node.raft().log_end(), before);
 }
+
+/// A combined node has both registrations, and a new controller may have none yet.
+#[test]
+fn only_a_node_that_is_registered_as_a_broker_alone_cannot_become_a_voter() {
+    for (is_broker, is_controller) in [(false, false), (false, true), (true, true), (true, false)] {
+        let mut bench = bench();
+        if is_broker {
+            bench.register(2, 0xb2);
+        }
+        if is_controller {
+            let registration = ControllerRegistrationRequest::default().with_controller_id(2);
+            bench.submit(0, ControllerRequest::ControllerRegistration(registration));
+        }
+        bench.settle();
+        // The model broker of these tests does not support kraft.version 1, so raft is told.
+        let now = bench.now();
+        let mut effects = Vec::new();
+        bench
+            .node
+            .drive(now, Input::UpgradeKraftVersion(1), &mut effects);
+        bench.take(effects);
+        bench.settle();
+
+        let add = raft::AddVoterRequest {
+            cluster_id: None,
+            timeout_ms: 1_000,
+            voter: ReplicaKey {
+                id: NodeId(2),
+                directory: Uuid::from_u128(9),
+            },
+            endpoints: vec![("CONTROLLER".to_owned(), "two".to_owned(), 9)],
+            ack_when_committed: true,
+        };
+        let request = Request::VoterChange {
+            listener: Arc::from("CONTROLLER"),
+            context: Box::default(),
+            request: RaftRequest::AddVoter(add),
+        };
+        bench.step(Event::Request {
+            ticket: Ticket(900),
+            arrived: Instant(bench.ms),
+            request: Box::new(request),
+        });
+
+        // An accepted request continues with ApiVersions.
+        let is_refused = is_broker && !is_controller;
+        let row = format!("broker: {is_broker}, controller: {is_controller}");
+        assert_eq!(
+            bench.replies.contains_key(&Ticket(900)),
+            is_refused,
+            "{row}"
+        );
+        assert_eq!(bench.sends.is_empty(), is_refused, "{row}");
+    }
+}
