@@ -6,7 +6,7 @@ use kraftd_core::types::SplitMix;
 
 use crate::chance::{Chance, Span, pick, rate};
 use crate::cluster::{Cluster, NEWEST_LEVEL};
-use crate::edges::{Edge, Ward};
+use crate::edges::{Edge, Interrupted, Ward};
 use crate::scenarios::{Episode, Failover, Scenario, Story, Takeover};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -295,6 +295,31 @@ impl Config {
         if edge == Edge::DoubtedSnapshot {
             self.snapshots.bytes_between = 6_000;
             self.snapshots.retention.bytes_max = Some(0);
+        }
+        if let Edge::Interrupted(scene) = edge {
+            self.prepare_interruptions(scene);
+        }
+    }
+
+    /// Four voters that can change, and work that needs many steps.
+    fn prepare_interruptions(&mut self, scene: Interrupted) {
+        (self.voters, self.observers, self.listed) = (4, 0, 4);
+        self.setups = vec![self.setups[0]; self.voters];
+        self.kraft_version = 1;
+        self.unknown_name = false;
+        self.cluster.slice = 1;
+
+        if matches!(
+            scene,
+            Interrupted::SnapshotWrite | Interrupted::SnapshotTransfer
+        ) {
+            self.snapshots.bytes_between = 2_000;
+            self.snapshots.retention.bytes_max = Some(0);
+            self.piece_bytes = 200;
+        }
+        // A leader that has deleted the diverging records would send a snapshot instead.
+        if scene == Interrupted::Truncation {
+            self.snapshots.bytes_between = u64::MAX;
         }
     }
 

@@ -1,15 +1,17 @@
-//! The scripts of `world/edges.rs`, `world/comparisons.rs` and `world/ward.rs`.
+//! The scripts of `world/edges.rs`, `world/comparisons.rs`, `world/interruptions.rs` and
+//! `world/ward.rs`.
 
 /// Earlier seeds have no sick brokers, and `kraftd.sick.broker.action=off`.
 pub(crate) const FIRST_AILING_SEED: u64 = 2_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Edge {
-    // The first four are not in `ALL`, so that the other scripts keep their numbers.
+    // The first five are not in `ALL`, so that the other scripts keep their numbers.
     SecondProcess,
     LargeDeletion,
     OptOut,
     PastRuns,
+    Interrupted(Interrupted),
     RepeatedRegistration,
     DoubtedSnapshot,
     FarHungLeader,
@@ -19,6 +21,49 @@ pub(crate) enum Edge {
     Ward(Ward),
     LoadingBrokers,
     Proofs,
+}
+
+/// The long work that a script interrupts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Interrupted {
+    SnapshotWrite,
+    SnapshotTransfer,
+    Activation,
+    BulkChange,
+    Comparison,
+    Truncation,
+}
+
+impl Interrupted {
+    pub(crate) const ALL: [Self; 6] = [
+        Self::SnapshotWrite,
+        Self::SnapshotTransfer,
+        Self::Activation,
+        Self::BulkChange,
+        Self::Comparison,
+        Self::Truncation,
+    ];
+
+    /// Any thousand seeds run each script once, because random faults rarely reach their events.
+    pub(crate) fn of_seed(seed: u64) -> Option<Self> {
+        let index = (seed % 1_000).checked_sub(701)?;
+        Self::ALL.get(index as usize).copied()
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::SnapshotWrite => "a snapshot stays valid if the quorum changes during its write",
+            Self::SnapshotTransfer => "a follower catches up after interrupted snapshot transfers",
+            Self::Activation => "the next leader completes an interrupted activation",
+            Self::BulkChange => "a bulk change tolerates any event between its steps",
+            Self::Comparison => "an interrupted comparison loses no message",
+            Self::Truncation => "a former leader recovers from a crash during its truncation",
+        }
+    }
+
+    fn has_brokers(self) -> bool {
+        matches!(self, Self::Activation | Self::BulkChange | Self::Comparison)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,6 +130,7 @@ impl Edge {
             Self::LargeDeletion => "a failover in a large deletion costs no live topic a setting",
             Self::OptOut => "the key for Java's elections ends no hold and no wait",
             Self::PastRuns => "earlier restarts and failed queries cost an election no message",
+            Self::Interrupted(scene) => scene.name(),
             Self::DoubtedSnapshot => "a voter that doubts its snapshot keeps its vote",
             Self::FarHungLeader => "a leader with a hung disk and a long link hands over",
             Self::AfterUncleanElection => "the ELR protects again after an unclean election",
@@ -113,6 +159,9 @@ impl Edge {
     }
 
     pub(crate) fn has_brokers(self) -> bool {
+        if let Self::Interrupted(scene) = self {
+            return scene.has_brokers();
+        }
         matches!(
             self,
             Self::RepeatedRegistration

@@ -66,6 +66,8 @@ pub(crate) struct Process {
     pub jobs: Vec<Job>,
     /// A fetched snapshot is on its way to the disk or to the image.
     pub is_receiving: bool,
+    /// It is on the disk, and the node waits for its image.
+    pub is_loading: bool,
     /// The next timer: the requested time, and when it fires.
     pub wake: Option<(Instant, u64)>,
     /// Time of the last timer, and the number of timers at that time.
@@ -118,6 +120,7 @@ impl Process {
             is_writing: false,
             jobs: Vec::new(),
             is_receiving: false,
+            is_loading: false,
             wake: None,
             idle_wakes: (0, 0),
             is_gathering: false,

@@ -1,7 +1,7 @@
 //! The scenarios of Kafka's own raft simulation, of recovery and of failover, with the laws of the
 //! random runs.
 
-use crate::edges::{Edge, Ward};
+use crate::edges::{Edge, Interrupted, Ward};
 use crate::mishaps::Mishap;
 use crate::studies::Study;
 
@@ -233,10 +233,12 @@ impl Scenario {
         // Random faults rarely give a proof that Kafka's choice is outdated.
         let proofs = (seed % 1_000 == 513).then_some(Self::Edge(Edge::Proofs));
         let second = (seed % 500 == 413).then_some(Self::Edge(Edge::SecondProcess));
+        let interrupted = Interrupted::of_seed(seed).map(Edge::Interrupted);
         Mishap::of_seed(seed)
             .map(Self::Mishap)
             .or(proofs)
             .or(second)
+            .or_else(|| interrupted.map(Self::Edge))
             .or(ward)
     }
 
@@ -255,6 +257,7 @@ impl Scenario {
             .chain(Edge::ALL.map(Self::Edge))
             .chain([Self::TwoRuns, Self::Edge(Edge::SecondProcess)])
             .chain([Edge::LargeDeletion, Edge::OptOut, Edge::PastRuns].map(Self::Edge))
+            .chain(Interrupted::ALL.map(Edge::Interrupted).map(Self::Edge))
     }
 
     /// The scenarios that a seed can select. Those of failover limit usual times, not all.

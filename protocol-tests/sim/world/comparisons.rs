@@ -127,7 +127,7 @@ impl World {
     }
 
     /// The last leader is back without its tail, and the election waits for the third replica.
-    fn begin_a_wait(&mut self, [first, second, third]: Order) {
+    pub(super) fn begin_a_wait(&mut self, [first, second, third]: Order) {
         self.crash_in_turn(&[third, second, first]);
         self.cut_tail(first, 1);
         self.start_in_turn(&[second, first]);

@@ -7,6 +7,7 @@ use kraftd_core::raft::{PeerRequest, Request};
 use kraftd_core::types::{Epoch, Instant, Now, Offset, Timestamp};
 
 use super::link::{Call, Caller};
+use super::long_work::Activity;
 use super::{Event, World};
 use crate::chance::Chance;
 use crate::host::resolve;
@@ -20,6 +21,9 @@ impl World {
         }
         std::mem::discriminant(&event).hash(&mut self.trace);
         self.watch_event(at, &event);
+        if let node::Event::Request { request, .. } = &event {
+            self.count_interrupting_request(at, request);
+        }
         let gathers = self.config.gathers.hits(&mut self.rng.node);
         let mut begins_to_gather = None;
         self.call_node(at, |process, now, effects| {
@@ -71,7 +75,9 @@ impl World {
             wall: Timestamp(self.wall_ms + host.setup.wall_error_ms + self.now as i64),
         };
         let mut effects = Vec::new();
+        let activity = Activity::of(process);
         call(process, now, &mut effects);
+        self.count_quorum_interruptions(at, &activity);
         self.watch_call(at, now);
         for effect in effects {
             // A stop ends the process; the other effects are lost.
@@ -162,6 +168,9 @@ impl World {
             Effect::Reply { ticket, answer } => self.reply(at, ticket, answer),
             Effect::Disk(command) => self.submit(at, command),
             Effect::LoadSnapshot(id) => {
+                if let Some(process) = &mut self.hosts[at].process {
+                    process.is_loading = true;
+                }
                 let takes = self.config.disk.draw(&mut self.rng.disk);
                 self.at(takes, Event::Loaded(at, life, id));
             }

@@ -32,6 +32,7 @@ impl World {
             Edge::FarHungLeader => self.hang_a_far_leader(),
             Edge::AfterUncleanElection => self.crash_after_unclean_elections(),
             Edge::SlowSurvivor => self.leave_a_slow_voter_alone(),
+            Edge::Interrupted(scene) => self.interrupt(scene),
             Edge::Ward(scene) => self.ward(scene),
             Edge::Comparison(scene) => self.comparison(scene),
             Edge::LoadingBrokers => self.load_after_a_power_cut(),
@@ -62,7 +63,7 @@ impl World {
         self.start_broker(at);
     }
 
-    fn begin_shutdown(&mut self, at: usize) {
+    pub(super) fn begin_shutdown(&mut self, at: usize) {
         let broker = &mut self.brokers[at];
         broker.troubles.stays_down = true;
         broker.session.as_mut().expect("a process").stage = Stage::ShuttingDown;

@@ -9,7 +9,7 @@ use kraftd_core::types::SplitMix;
 use crate::brokers::replica::Lag;
 use crate::chance::{Chance, pick, rate};
 use crate::config::{Config, Kind, has_audit_records};
-use crate::edges::{Edge, FIRST_AILING_SEED};
+use crate::edges::{Edge, FIRST_AILING_SEED, Interrupted};
 use crate::scenarios::Scenario;
 
 /// See `file_faults.rs`.
@@ -95,14 +95,18 @@ impl Queries {
         let is_random = u64::from(config.kind == Kind::Random && config.cluster.brokers > 0);
         Self {
             compare_ms: match config.kind {
-                Kind::Script(Scenario::Edge(Edge::Comparison(_) | Edge::OptOut)) => 8_000,
+                Kind::Script(Scenario::Edge(
+                    Edge::Comparison(_) | Edge::Interrupted(Interrupted::Comparison) | Edge::OptOut,
+                )) => 8_000,
                 Kind::Script(Scenario::Edge(Edge::LoadingBrokers | Edge::PastRuns)) => 500,
                 Kind::Script(Scenario::Edge(Edge::AfterUncleanElection)) => 0,
                 _ if config.is_ward => pick(&mut rng, &[0, 1_000, 1_000]),
                 _ => pick(&mut rng, &[0, 300, 1_000, 2_500, 5_000]),
             },
             waits_for_all: match config.kind {
-                Kind::Script(Scenario::Edge(Edge::Comparison(_))) => true,
+                Kind::Script(Scenario::Edge(
+                    Edge::Comparison(_) | Edge::Interrupted(Interrupted::Comparison),
+                )) => true,
                 Kind::Script(Scenario::Edge(
                     Edge::LoadingBrokers | Edge::PastRuns | Edge::OptOut,
                 )) => false,
@@ -182,6 +186,9 @@ impl Ailments {
         };
         // With Kafka's defaults, a leader checks its followers less often than once in a session.
         let is_patient = is_ward && (!is_random || Chance(600).hits(&mut rng));
+        // If the leaders shrink their ISRs before a session expires, no bulk change is left.
+        let bulk_script = Scenario::Edge(Edge::Interrupted(Interrupted::BulkChange));
+        let is_patient = is_patient || config.kind == Kind::Script(bulk_script);
         let ms = if is_patient { 4_000 } else { 900 };
         let file = &mut settings.static_configs;
         file.insert(SICK_ACTION.into(), action.into());

@@ -10,6 +10,7 @@ use kraftd_shell::storage::StorageFault;
 use kraftd_shell::storage::directory::Opened;
 use kraftd_shell::storage::store::Store;
 
+use super::long_work::Interruption;
 use super::{Event, World};
 use crate::chance::{Chance, pick};
 use crate::config::Kind;
@@ -214,6 +215,7 @@ impl World {
         if !self.hosts[at].is_up() {
             return;
         }
+        self.count_interruption(at, Interruption::Crash);
         let memory = self.hosts[at].disk.memory.clone();
         let calls_max = pick(&mut self.rng.disk, &[2, 2, 4, 8, 16, 32]);
         memory.stop_after(self.rng.disk.below(calls_max));

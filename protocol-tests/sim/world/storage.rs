@@ -8,6 +8,7 @@ use kraftd_core::raft::Loss;
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 use kraftd_shell::storage::store::JobKind;
 
+use super::long_work::Interruption;
 use super::{Event, World};
 use crate::chance::Chance;
 use crate::disk::Change;
@@ -50,6 +51,7 @@ impl World {
                 disk.started_end = Offset::ZERO;
                 disk.open.push_back((*token, Change::Truncate(*end)));
                 self.count("log truncated");
+                self.count_interruption(at, Interruption::Truncation);
                 self.maybe_crash(at, Chance(150));
             }
             Command::MoveLogStart { to, .. } => {
@@ -62,6 +64,7 @@ impl World {
                 disk.started_end = Offset::ZERO;
                 disk.open.push_back((*token, Change::Restart(*id)));
                 self.count("log replaced by a snapshot");
+                self.count_interruption(at, Interruption::ReplacedLog);
                 self.maybe_crash(at, Chance(150));
             }
             Command::SaveQuorumState { token, state } => {
@@ -266,6 +269,7 @@ impl World {
         self.count("snapshot loaded");
         if let Some(process) = &mut self.hosts[at].process {
             process.is_receiving = false;
+            process.is_loading = false;
         }
         self.input(at, node::Event::SnapshotLoaded(loaded));
     }
