@@ -130,7 +130,7 @@ fn errors_name_what_the_user_wrote() {
 fn client_settings_apply_or_are_named() {
     let settings = "bootstrap.servers=a:1\nclient.id=me\nssl.truststore.locaton=a\n\
                     ssl.truststore.type=PEM\nrequest.timeout.ms=100\nPartOfASecret here";
-    let named = "no effect here: client.id, ssl.truststore.locaton\n";
+    let named = "no effect here: line 6, client.id, ssl.truststore.locaton\n";
     for words in ["quorum", "state"] {
         check(words, &[free_port()], settings, (3, named));
     }
