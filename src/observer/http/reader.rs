@@ -275,9 +275,13 @@ impl Reader {
         let verdict = diagnose(&subject, acceptance);
         lock(&self.recurrences).note(&subject, &verdict);
 
+        // The verdict also has the problems that are only kept because they come and go.
+        let present = verdict
+            .problems()
+            .filter(|problem| problem.absent_since.is_none());
         tracing::debug!(
             "The periodic diagnosis has found these problems: [{}]",
-            Vec::from_iter(verdict.problems().map(|problem| problem.check.name())).join(", ")
+            Vec::from_iter(present.map(|problem| problem.check.name())).join(", ")
         );
         start.elapsed()
     }
