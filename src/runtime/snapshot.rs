@@ -8,7 +8,7 @@ use anyhow::{Context as _, anyhow};
 use kraftd_core::disk::StoredSnapshot;
 use kraftd_core::image::Image;
 use kraftd_core::image::replayer::{BadRecord, Incomplete, OnFault, Replayer, Visitor};
-use kraftd_core::node::{Event, Loaded};
+use kraftd_core::node::{Event, FailedLoad, Loaded};
 use kraftd_core::records::{DecodeError, Record, VersionedRecord};
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 use kraftd_shell::storage::named::NamedPath;
@@ -38,16 +38,22 @@ impl Loader {
             let loaded = catch_unwind(AssertUnwindSafe(|| {
                 load_whole(&loader.dir, id, loader.skips)
             }));
-            loader.notify(loaded.unwrap_or_else(|_| Err(anyhow!(PANIC))));
+            loader.notify(id, loaded.unwrap_or_else(|_| Err(anyhow!(PANIC))));
         });
         if let Err(error) = spawned {
-            self.notify(Err(error).context("Cannot start a thread to load a snapshot"));
+            self.notify(
+                id,
+                Err(error).context("Cannot start a thread to load a snapshot"),
+            );
         }
     }
 
-    fn notify(&self, loaded: anyhow::Result<Loaded>) {
+    fn notify(&self, id: OffsetAndEpoch, loaded: anyhow::Result<Loaded>) {
         // The core only logs the error.
-        let loaded = loaded.map_err(|error| format!("{error:#}"));
+        let loaded = loaded.map_err(|error| FailedLoad {
+            id,
+            reason: format!("{error:#}"),
+        });
         let event = Event::SnapshotLoaded(loaded.map(Box::new));
         // The core may have ended.
         let _ = self.core.send(Message::Event(event));

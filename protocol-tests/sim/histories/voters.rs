@@ -311,6 +311,7 @@ impl Voters {
             }
             Effect::LoadSnapshot(id) => {
                 let loaded = load(&self.hosts[at], id).map(Box::new);
+                let loaded = loaded.map_err(|reason| node::FailedLoad { id, reason });
                 self.deliver(at, life, Event::SnapshotLoaded(loaded));
             }
             Effect::Halt { .. } if self.may_leave.contains(&at) => self.has_left = true,

@@ -213,8 +213,9 @@ impl World {
                     _ => world.resign(world.leader_now()),
                 });
 
-                // The load ends before the next leader offers its snapshot.
+                // The load lasts until the next leader has offered its own snapshot.
                 if let Some(load) = load {
+                    self.wait(3_000);
                     self.at(0, load);
                 }
                 self.restore_quorum();

@@ -51,8 +51,8 @@ pub enum Event {
     PeerUnreachable { peer: NodeId },
     /// The result of [`Effect::Register`].
     Registered(Result<ErrorCode, CallFault>),
-    /// The result of [`Effect::LoadSnapshot`]; the error is a message.
-    SnapshotLoaded(Result<Box<Loaded>, String>),
+    /// The result of [`Effect::LoadSnapshot`].
+    SnapshotLoaded(Result<Box<Loaded>, FailedLoad>),
     /// What the sockets show of a broker.
     Broker(Box<CrashSignal>),
     /// The result of [`Effect::Query`].
@@ -263,6 +263,14 @@ pub struct Loaded {
     pub control: Vec<ControlRecord>,
     /// The records that an observer skipped.
     pub incomplete: Option<Incomplete>,
+}
+
+/// A snapshot of the leader that could not be replayed.
+#[derive(Debug)]
+pub struct FailedLoad {
+    pub id: OffsetAndEpoch,
+    /// The message for the operator.
+    pub reason: String,
 }
 
 /// The parts of a node at its start.

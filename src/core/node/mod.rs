@@ -40,7 +40,9 @@ mod tests;
 
 pub use crate::raft::Loss;
 pub use core::Node;
-pub use interface::{Answer, Effect, Event, Loaded, Parts, PeerAnswer, Published, Request};
+pub use interface::{
+    Answer, Effect, Event, FailedLoad, Loaded, Parts, PeerAnswer, Published, Request,
+};
 pub use responses::validate;
 pub use snapshots::retention::{RetentionRules, StoredFiles};
 pub use snapshots::snapshot_state::SnapshotRules;

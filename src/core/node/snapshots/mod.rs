@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use self::snapshot_state::CHECK_INTERVAL_MS;
 use super::core::Node;
-use super::interface::{Effect, Loaded};
+use super::interface::{Effect, FailedLoad, Loaded};
 use super::leader::leading::Leading;
 use super::load::replayer::NodeImage;
 use crate::disk::{self, Command, Content, ReceiveError, SnapshotOrder, StoredSnapshot};
@@ -215,15 +215,28 @@ impl Node {
         }
     }
 
-    /// Adopts a loaded snapshot. If it cannot be replayed, the node cannot continue: the leader no
-    /// longer has the log before it.
+    /// Adopts a loaded snapshot. If the node needs it but cannot replay it, the node cannot
+    /// continue: the leader no longer has the log before it.
     pub(super) fn snapshot_loaded(
         &mut self,
         now: Now,
-        loaded: Result<Box<Loaded>, String>,
+        loaded: Result<Box<Loaded>, FailedLoad>,
         effects: &mut Vec<Effect>,
     ) {
         self.snapshots.is_loading = false;
+
+        // A new leader can offer its snapshot while that of the old leader still loads. The one
+        // that the node adopts first can delete the file of the other, whose load then fails.
+        let id = match &loaded {
+            Ok(loaded) => loaded.stored.id,
+            Err(failed) => failed.id,
+        };
+        let is_new = id.offset > self.metadata.committed().end() && self.raft.accepts_snapshot(id);
+        if self.stopping || !is_new {
+            tracing::warn!(target: super::LOAD, "Ignored the loaded snapshot {id}: not needed");
+            return self.drive(now, Input::SnapshotFailed(id), effects);
+        }
+
         let Loaded {
             stored,
             image,
@@ -231,14 +244,8 @@ impl Node {
             incomplete,
         } = match loaded {
             Ok(loaded) => *loaded,
-            Err(reason) => return self.halt(reason, None, effects),
+            Err(failed) => return self.halt(failed.reason, None, effects),
         };
-        let id = stored.id;
-        let is_new = id.offset > self.metadata.committed().end() && self.raft.accepts_snapshot(id);
-        if self.stopping || !is_new {
-            tracing::warn!(target: super::LOAD, "Ignored the loaded snapshot {id}: not needed");
-            return self.drive(now, Input::SnapshotFailed(id), effects);
-        }
         let policy = self.metadata.working().policy();
         if let Err(why) = policy.check_image(&image) {
             return self.halt(format!("The leader's snapshot {id}: {why}"), None, effects);

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::disk::ReceiveError;
+use crate::node::FailedLoad;
 use crate::raft::BeginQuorumEpochRequest;
 
 fn id(offset: i64, epoch: i32) -> OffsetAndEpoch {
@@ -205,8 +206,25 @@ fn snapshot_that_cannot_be_replayed_stops_the_process() {
     }));
     assert!(bench.loads.is_empty());
     assert_eq!(bench.halted, None);
-    bench.step(Event::SnapshotLoaded(Err("record 3: unknown".to_owned())));
+    bench.step(failed_load(id(500, 4), "record 3: unknown"));
     assert_eq!(bench.halted.as_deref(), Some("record 3: unknown"));
+}
+
+#[test]
+fn failed_load_of_a_snapshot_that_a_newer_one_has_replaced_is_ignored() {
+    let mut bench = Bench::observing(Bench::active().log, 9);
+    bench.follow(5);
+    bench.load(loaded(id(600, 5), &[2]));
+
+    bench.step(failed_load(id(500, 4), "the file is deleted"));
+
+    assert_eq!(bench.halted, None);
+    assert_eq!(bench.node.raft().log_end(), Offset(600));
+}
+
+fn failed_load(id: OffsetAndEpoch, reason: &str) -> Event {
+    let reason = reason.to_owned();
+    Event::SnapshotLoaded(Err(FailedLoad { id, reason }))
 }
 
 #[test]
