@@ -74,9 +74,12 @@ fn is_secret(name: &str) -> bool {
 
 /// The position in `value` at which a property with a secret begins.
 pub(super) fn find_secret_property(value: &str) -> Option<usize> {
+    // The secret can follow a `=`, a `:`, a space, or the name itself. Only the reference to a
+    // config provider, as in `${file:path:ssl.key.password}`, has the name without a secret.
+    let has_secret = |rest: &str| !rest.is_empty() && !rest.starts_with('}');
+
     let mentions = secret_configs().flat_map(|name| value.match_indices(name));
-    let properties =
-        mentions.filter(|(at, name)| value[at + name.len()..].trim_start().starts_with('='));
+    let properties = mentions.filter(|(at, name)| has_secret(&value[at + name.len()..]));
     properties.map(|(at, _)| at).min()
 }
 

@@ -149,6 +149,18 @@ fn value_that_includes_a_secret_property_is_never_used() {
     }
     assert!(load(file.path(), &["log.dirs=/b".to_owned()]).is_ok());
 
+    for separator in [": ", " ", ""] {
+        let found = findings(
+            &format!("log.dirs=/a\\\nssl.key.password{separator}hush"),
+            &[],
+        );
+        assert!(
+            found[0].refuses() && found[0].key == "log.dirs",
+            "{found:?}"
+        );
+        assert_no_secret(&found);
+    }
+
     let of_broker = file_of(&format!("{VALID}broker.rack=a\\\nssl.key.password=hush\n"));
     let loaded = load(of_broker.path(), &[]).unwrap();
     assert_eq!(loaded.warnings[0].key, "broker.rack");
