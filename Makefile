@@ -76,10 +76,13 @@ SCRIPTED_SUITES := kafka-suite kerberos runbooks monitoring deployments
 
 .PHONY: scenes
 ifneq ($(filter $(SCRIPTED_SUITES),$(S)),)
+ifneq ($(LIST),)
+$(error LIST cannot list S=$(S): that suite has a program of its own)
+endif
 scenes: $(addprefix scenes-,$(S))
 else
 scenes: export PATH := $(PATH):$(CURDIR)/target/kubernetes/bin
-scenes: needs/$(WITH_KAFKA)+openssl$(if $(STRIMZI),+kubernetes) $(TASKS) ## scenes with real Kafka (S=suite T=filter KAFKA=3.9.2); alone, it lists them
+scenes: needs/$(WITH_KAFKA)+openssl$(if $(STRIMZI),+kubernetes) $(TASKS) ## scenes with real Kafka (S=suite T=filter KAFKA=3.9.2; LIST=1 only lists them)
 	@compat/jars.sh $(REFERENCE) $(KAFKA)
 	@$(TASKS) scenes
 endif
@@ -127,7 +130,7 @@ CI_MODELS := sim-short; sim-seeds SEEDS=100 FROM=$(FRESH_SEED) NICE=19
 LINTS := lint-format lint-clippy lint-slow-tests
 
 .PHONY: bench
-bench: needs/$(BUILDING)$(if $(filter steps,$(WHAT)),,+java+maven) $(TASKS) ## benchmarks beside the Java controller (WHAT=name; docs/testing.md lists the names)
+bench: needs/$(BUILDING)$(if $(filter steps,$(WHAT)),,+java+maven) $(TASKS) ## benchmarks beside the Java controller (WHAT=name; see docs/testing.md)
 ifeq ($(WHAT),crash)
 	$(if $(KRAFTD),COMPAT_KRAFTD="$(KRAFTD)") SCENES="$(FILTER)" $(BENCHMARKS) drills::crashes::bench
 else ifeq ($(WHAT),outages)

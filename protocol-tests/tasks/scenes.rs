@@ -118,16 +118,15 @@ pub(crate) fn run() -> Outcome {
         return reject_empty_selection(&format!("S={suites} with GROUP={groups}"));
     }
 
-    // All scenes together would take hours, so nobody asks for them by leaving the filters out.
-    let has_filter = [&suites, &groups, &words]
-        .iter()
-        .any(|value| !value.is_empty());
-    if !has_filter || !variable("LIST").is_empty() {
+    if !variable("LIST").is_empty() {
         selection.tests.iter().for_each(|test| println!("{test}"));
-        if !has_filter {
-            return Err("Select scenes from this list with S=suite, GROUP=group or T=word.".into());
-        }
         return Ok(());
+    }
+
+    // All scenes together would take hours, so nobody asks for them by leaving the filters out.
+    if suites.is_empty() && groups.is_empty() && words.is_empty() {
+        let advice = "Select scenes with S=suite, GROUP=group or T=word. LIST=1 lists them.";
+        return Err(advice.into());
     }
 
     run_selection(&program, &selection)
