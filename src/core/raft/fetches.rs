@@ -117,7 +117,7 @@ impl Raft {
 
         match result {
             Ok(()) => {
-                self.on_leader_response(now);
+                self.on_valid_response(now);
                 self.continue_takeover(response, step);
             }
             // A rejected response does not restart the fetch timeout. If it proves conflicting
@@ -160,7 +160,7 @@ impl Raft {
         };
         let requested = SnapshotPart { id, position };
         if follower.accept_snapshot_part(call.peer, requested, response, step) {
-            self.on_leader_response(now);
+            self.on_valid_response(now);
         }
     }
 
@@ -187,7 +187,18 @@ impl Raft {
         }
     }
 
-    /// The leader has sent a usable response, which restarts the fetch timeout (KIP-595).
+    /// The leader has sent a complete and valid response, so this node trusts it for another fetch
+    /// timeout.
+    fn on_valid_response(&mut self, now: Instant) {
+        if let Role::Follower(follower) = &mut self.role {
+            follower.valid_response_at = Some(now);
+            follower.has_rejected_response = false;
+        }
+        self.on_leader_response(now);
+    }
+
+    /// The leader has sent a usable response, or a part of one. That restarts the fetch timeout
+    /// (KIP-595).
     pub(super) fn on_leader_response(&mut self, now: Instant) {
         self.extensions.on_leader_response(now);
 

@@ -87,6 +87,11 @@ pub(super) struct Follower {
     pub(super) deadline: Instant,
     /// Whether the leader has responded to a fetch since this node began to follow it.
     pub(super) has_fetched: bool,
+    /// When the last valid response to a Fetch or FetchSnapshot arrived. Unlike `deadline`, nothing
+    /// else renews it, and a node that may not lead has it too.
+    pub(super) valid_response_at: Option<Instant>,
+    /// Whether this node has rejected the last complete response of the leader.
+    pub(super) has_rejected_response: bool,
     /// When the last bytes of an incomplete response of the leader arrived.
     pub(super) partial_response_at: Option<Instant>,
     pub(super) voter_update: VoterUpdateTimer,
@@ -176,11 +181,19 @@ impl Follower {
             voted,
             deadline,
             has_fetched: false,
+            valid_response_at: None,
+            has_rejected_response: false,
             partial_response_at: None,
             voter_update: VoterUpdateTimer::default(),
             leader_liveness: LeaderLiveness::default(),
             fetch_monitor: FetchMonitor::default(),
         }
+    }
+
+    /// Whether the leader has sent a valid response within the last `duration_ms`.
+    pub(super) fn has_valid_response_within(&self, duration_ms: u64, now: Instant) -> bool {
+        self.valid_response_at
+            .is_some_and(|at| now.since(at) < duration_ms)
     }
 
     /// Whether the leader has resigned, refuses connections, or is late with a fetch response.

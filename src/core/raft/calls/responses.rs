@@ -79,7 +79,12 @@ impl Raft {
             && call.peer == PeerName::Node(follower.state.leader)
         {
             follower.on_partial_response(now);
-            self.on_leader_response(now);
+
+            // After a rejected response, the next one is probably the same. Its parts must not keep
+            // this node from an election.
+            if !follower.state.has_rejected_response {
+                self.on_leader_response(now);
+            }
         }
     }
 

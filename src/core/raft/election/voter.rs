@@ -93,10 +93,14 @@ impl Raft {
     /// In KIP-996, a follower that has fetched from its leader rejects pre-votes until its own
     /// fetch timeout expires. kraftd departs from that: a follower also grants them if it has other
     /// evidence that the leader has failed. Without that, no fast failover could find a majority.
+    ///
+    /// It also grants them after a fetch timeout without a valid response, whatever its own timer
+    /// says. A node that may not lead has no such timer, although the election can need its vote:
+    /// it recovers from a loss, or has not yet fetched the record that makes it a voter.
     fn vote_state_with_failure_evidence(&self, now: Instant) -> VoteState {
         if let Role::Follower(follower) = &self.role
             && (follower.suspects_leader_failure()
-                || self.extensions.doubts_leader(self.state(), now))
+                || !follower.has_valid_response_within(self.config.fetch_timeout_ms, now))
         {
             return VoteState::Follower {
                 has_live_leader: false,

@@ -18,9 +18,8 @@
 //! A *halted* node neither votes, fetches, leads nor serves. To the other voters it is like a node
 //! that is down.
 //!
-//! No extension can grant a vote, acknowledge a record or commit one. Apart from
-//! [`Extensions::doubts_leader`], which can allow a pre-vote, they only veto, delay or start
-//! standard steps. Each module says why its addition is safe.
+//! No extension can grant a vote, acknowledge a record or commit one. They only veto, delay or
+//! start standard steps. Each module says why its addition is safe.
 //!
 //! There are three layers:
 //!
@@ -114,12 +113,6 @@ impl Extensions {
         self.recovery
             .permits_vote(request, self.conflicts.conflict())
             && !self.pacing.rejects_pre_vote(state, request, now)
-    }
-
-    /// Whether this follower should answer a pre-vote as if its leader had failed. A recovering
-    /// follower may have no fetch timeout, so its role does not show that failure.
-    pub(super) fn doubts_leader(&self, state: ProtocolState<'_>, now: Instant) -> bool {
-        self.recovery.loss().is_some() && !self.recovery.has_live_leader(state, now)
     }
 
     /// Whether this node votes without proof that the candidate has all committed records.

@@ -375,7 +375,8 @@ fn slow_fetch_response_starts_an_election_only_when_it_stalls() {
         node.input(Input::WakeUp);
         node.input(Input::Receiving(call));
     }
-    assert!(node.sent.is_empty() && !node.grants_pre_vote());
+    // Only a complete response would let it reject the pre-votes of others.
+    assert!(node.sent.is_empty() && node.grants_pre_vote());
     node.rig.now += 2_000;
     node.input(Input::WakeUp);
     assert_eq!(node.rig.raft.role_name(), RoleName::Prospective);

@@ -172,6 +172,54 @@ fn pre_vote_is_granted_without_a_live_leader_and_changes_nothing() {
     }
 }
 
+/// Such a node has no fetch timeout of its own, and stays a follower for as long as it hears of no
+/// other leader.
+#[test]
+fn node_that_has_missed_its_addition_trusts_its_leader_for_one_fetch_timeout() {
+    let control = vec![
+        (Offset(9), ControlRecord::KraftVersion(1)),
+        (Offset(9), voter_set(2..=3)),
+    ];
+    let disk = Boot {
+        control,
+        ..Voter::old_disk()
+    };
+    let mut voter = Voter::start(config(&[]), disk);
+    voter.fetched(records(30, &[]));
+
+    voter.pass(1_999);
+    assert!(!voter.grants(pre_vote(3, 3, id(31, 3))));
+    voter.pass(1);
+    assert_eq!(voter.raft.leader(), Some(NodeId(2)));
+    assert!(voter.grants(pre_vote(3, 3, id(31, 3))));
+    assert!(!voter.grants(pre_vote(3, 3, id(29, 3))));
+}
+
+#[test]
+fn parts_of_responses_that_are_then_rejected_do_not_keep_a_leader() {
+    let mut voter = Voter::follower(3);
+    voter.fetched(records(35, &[(99, 100, 5)]));
+    voter.pass(1_500);
+
+    let (call, _) = voter.take_fetch(2);
+    voter.input(Input::Receiving(call));
+    voter.pass(500);
+    assert!(voter.is_prospective());
+}
+
+#[test]
+fn response_that_never_ends_delays_the_own_election_but_not_that_of_others() {
+    let mut voter = Voter::follower(3);
+    let (call, _) = voter.take_fetch(2);
+    for _ in 0..20 {
+        assert!(!voter.grants(pre_vote(3, 5, id(40, 5))));
+        voter.input(Input::Receiving(call));
+        voter.pass(100);
+    }
+    assert_eq!(voter.role(), RoleName::Follower);
+    assert!(voter.grants(pre_vote(3, 5, id(40, 5))));
+}
+
 /// Otherwise candidates that cannot win would keep the voter with the best log from standing.
 #[test]
 fn only_a_granted_vote_postpones_the_election_timeout() {
