@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::monitor::BrokerMonitor;
 use super::moves::FailoverPlanner;
+use super::quarantine::probation_backoff_ms;
 use super::verdict::FollowerStallPattern;
 use crate::controller::View;
 use crate::image::{Image, PartitionKey, ScanPosition};
@@ -49,8 +50,9 @@ impl FollowerFetchTest {
         let isr = found.state.isr();
         let is_overdue = now > self.deadline;
         match self.removed_follower {
-            Some(_) if is_overdue => FollowerFetchTestStatus::Failed,
+            // The ISR comes first: the follower may have returned in time, between two checks.
             Some(follower) if isr.contains(&follower) => FollowerFetchTestStatus::Passed,
+            Some(_) if is_overdue => FollowerFetchTestStatus::Failed,
             None if isr.len() == 1 => FollowerFetchTestStatus::Failed,
             None if is_overdue => FollowerFetchTestStatus::Passed,
             _ => FollowerFetchTestStatus::Running,
@@ -65,6 +67,56 @@ struct FollowerFetchTestPlan {
     test: FollowerFetchTest,
 }
 
+/// The latest fetch test for a leader that seems unreachable. Neither of its results lasts, because
+/// links fail and recover while that leader stays unreachable.
+#[derive(Debug)]
+struct LinkTest {
+    test: FollowerFetchTest,
+    /// How many earlier tests for the same leader have ended. This sets the backoff after this one.
+    repetitions: u32,
+    /// When the next test replaces this one.
+    expires_at: Instant,
+    has_failed: bool,
+    /// After the failure, since when the followers have shown that their network works again.
+    works_since: Option<Instant>,
+}
+
+impl LinkTest {
+    /// Updates the result, and returns whether the followers' network works.
+    /// `has_replicated_recently` is newer evidence than the test, which began for the lack of it.
+    fn update_result(
+        &mut self,
+        view: &View<'_>,
+        has_replicated_recently: bool,
+        grace_ms: u64,
+    ) -> bool {
+        let now = view.now.instant;
+        let status = self.test.status(view.image, now);
+
+        if status != FollowerFetchTestStatus::Passed && !has_replicated_recently {
+            self.has_failed |= status == FollowerFetchTestStatus::Failed;
+            self.works_since = None;
+            return false;
+        }
+
+        // When the whole network returns, the fetchers of the suspect need time to resume too.
+        !self.has_failed || now.since(*self.works_since.get_or_insert(now)) >= grace_ms
+    }
+
+    /// Whether the removed follower is still outside of an ISR that it should be able to rejoin.
+    fn is_follower_missing(&self, image: &Image) -> bool {
+        let tested = image
+            .find(self.test.partition)
+            .zip(self.test.removed_follower);
+        tested.is_some_and(|(found, follower)| {
+            let partition = found.state;
+            partition.leader() == self.test.leader
+                && partition.replicas().contains(&follower)
+                && !partition.isr().contains(&follower)
+        })
+    }
+}
+
 /// Confirms that a leader is unreachable for its followers before it loses its partitions. If all
 /// network links between the brokers have failed, an election would restore nothing, and only lose
 /// messages.
@@ -72,7 +124,7 @@ struct FollowerFetchTestPlan {
 pub(super) struct UnreachableLeaderCheck {
     /// For each leader that seems unreachable, the test of whether one of its stalled followers can
     /// fetch from another leader.
-    fetch_tests: BTreeMap<NodeId, FollowerFetchTest>,
+    fetch_tests: BTreeMap<NodeId, LinkTest>,
     /// The followers that have recently stalled behind several leaders, and when that was last so.
     followers_stalled_on_many_leaders: BTreeMap<NodeId, Instant>,
 }
@@ -113,7 +165,8 @@ impl UnreachableLeaderCheck {
     /// Returns whether the fault lies with the leader `suspect`: its stalled followers were in sync
     /// and have working disks, and one of them can fetch from another leader. If only that last
     /// fact is unknown, this adds an ISR shrink that tests it to `records`, and returns false. If
-    /// no ISR can spare one of the followers, it returns true without that test.
+    /// no ISR can spare one of the followers, it returns true without that test. A test is repeated
+    /// after a backoff.
     pub(super) fn confirm_leader_unreachable(
         &mut self,
         view: &View<'_>,
@@ -147,29 +200,66 @@ impl UnreachableLeaderCheck {
             return false;
         }
 
-        if let Some(test) = self.fetch_tests.get(&suspect) {
-            return test.status(view.image, now) == FollowerFetchTestStatus::Passed;
-        }
-
         // A follower that has just replicated another partition has shown that its network works.
+        let window_ms = monitor.thresholds.long_window_ms;
         let has_replicated_recently = followers
             .iter()
             .filter_map(|id| monitor.observations(*id)?.last_follower_append)
-            .any(|append| now.since(append.after) < monitor.thresholds.long_window_ms);
-        if has_replicated_recently {
-            return true;
+            .any(|append| now.since(append.after) < window_ms);
+
+        let Some(latest) = self.fetch_tests.get_mut(&suspect) else {
+            let planner = FailoverPlanner::new(view, monitor);
+            return has_replicated_recently
+                || self.test_or_assume_link(&planner, suspect, &followers, records);
+        };
+        let works = latest.update_result(view, has_replicated_recently, window_ms);
+        let is_recovering = !works && latest.works_since.is_some();
+        if now < latest.expires_at || has_replicated_recently || is_recovering {
+            return works;
         }
 
-        // If no ISR can spare one of the followers, their network cannot be tested, and the leader
-        // counts as unreachable.
         let planner = FailoverPlanner::new(view, monitor);
-        let Some(plan) = plan_follower_fetch_test(&planner, suspect, &followers) else {
+        self.test_or_assume_link(&planner, suspect, &followers, records)
+    }
+
+    /// Adds the ISR shrink of a new fetch test to `records`, and returns false: a later check reads
+    /// whether the follower has rejoined. Returns true if the link must be assumed to work, because
+    /// no ISR can spare one of the `followers`.
+    fn test_or_assume_link(
+        &mut self,
+        planner: &FailoverPlanner<'_>,
+        suspect: NodeId,
+        followers: &BTreeSet<NodeId>,
+        records: &mut Vec<VersionedRecord>,
+    ) -> bool {
+        let view = planner.view;
+        let previous = self.fetch_tests.get_mut(&suspect);
+        let repetitions = previous
+            .as_ref()
+            .map_or(0, |previous| previous.repetitions.saturating_add(1));
+        let backoff_ms = probation_backoff_ms(view, repetitions);
+
+        let Some(plan) = plan_follower_fetch_test(planner, suspect, followers, repetitions) else {
+            // A failed test can itself have used up the spare follower. While that follower is
+            // missing, the failure is current, and its return will still be noticed.
+            if let Some(previous) = previous
+                && previous.is_follower_missing(view.image)
+            {
+                previous.expires_at = view.now.instant.plus_ms(backoff_ms);
+                return false;
+            }
             return true;
         };
 
-        // A later call checks whether the removed follower has rejoined the ISR.
         records.push(plan.isr_shrink);
-        self.fetch_tests.insert(suspect, plan.test);
+        let test = LinkTest {
+            test: plan.test,
+            repetitions,
+            expires_at: plan.test.deadline.plus_ms(backoff_ms),
+            has_failed: false,
+            works_since: None,
+        };
+        self.fetch_tests.insert(suspect, test);
         false
     }
 }
@@ -180,6 +270,7 @@ fn plan_follower_fetch_test(
     planner: &FailoverPlanner<'_>,
     suspect: NodeId,
     followers: &BTreeSet<NodeId>,
+    repetitions: u32,
 ) -> Option<FollowerFetchTestPlan> {
     let view = planner.view;
     let deadline = view
@@ -187,7 +278,11 @@ fn plan_follower_fetch_test(
         .instant
         .plus_ms(planner.monitor.thresholds.long_window_ms);
 
-    followers.iter().find_map(|&follower| {
+    // Each repetition begins with the next follower, in case only one link is broken.
+    let mut in_turn = Vec::from_iter(followers.iter().copied());
+    in_turn.rotate_left(repetitions as usize % followers.len());
+
+    in_turn.into_iter().find_map(|follower| {
         view.image
             .partitions_with_isr_member_around(follower, ScanPosition::default())
             .map(|(_, found)| found)

@@ -46,7 +46,8 @@
 //! 1. `kraftd.sick.broker.action` is `failover`, and the broker is active.
 //! 2. The verdict is *hung*. Or it is *unreachable*, and `fault_isolation` has confirmed that the
 //!    stalled followers have working disks, and that one of them can fetch from another leader. If
-//!    no ISR can spare one of these followers, that fetch is not tested.
+//!    no ISR can spare one of these followers, that fetch is not tested. The test is repeated after
+//!    30 s to 300 s, and 6 s of newer replication override its failure.
 //! 3. Fewer other brokers are in trouble than the limit: a tenth of the brokers, rounded down, but
 //!    at least one. A running broker in quarantine counts as in trouble, and so does an active one
 //!    with a late heartbeat or a stuck metadata offset in the last 9 s.

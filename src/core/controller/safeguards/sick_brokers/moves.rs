@@ -162,7 +162,6 @@ impl<'a> FailoverPlanner<'a> {
             candidates.contains(&id)
                 && self.is_healthy(id)
                 && self.rules.image.may_lead(partition, id)
-                && !(is_alone_in_isr && self.view.image.is_blank(found, id))
         })?;
 
         // An unreachable leader can still work as a follower, so it stays in the ISR.

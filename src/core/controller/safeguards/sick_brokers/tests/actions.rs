@@ -261,7 +261,7 @@ fn fetch_test_confirms_only_if_the_follower_rejoins_the_same_leader_in_time() {
     let rejoin: Event = |cluster| cluster.set_isr(1, &[4, 3, 2]);
     let rows: [(&str, Event, u64, bool); 6] = [
         ("rejoins", rejoin, 6_000, true),
-        ("rejoins late", rejoin, 6_001, false),
+        ("rejoins between two checks", rejoin, 6_001, true),
         ("nothing yet", |_| {}, 6_000, false),
         ("nothing", |_| {}, 6_001, false),
         (
@@ -293,6 +293,23 @@ fn fetch_test_confirms_only_if_the_follower_rejoins_the_same_leader_in_time() {
         event(&mut cluster);
         let result = confirm(&mut cluster, &mut check, 13_000 + after_ms);
         assert_eq!(result == Confirmation::Confirmed, is_confirmed, "{name}");
+    }
+}
+
+#[test]
+fn late_return_overrides_a_failed_fetch_test_once_it_has_lasted() {
+    let mut cluster = suspected();
+    let mut check = UnreachableLeaderCheck::default();
+    confirm(&mut cluster, &mut check, 13_000);
+    assert_ne!(
+        confirm(&mut cluster, &mut check, 20_000),
+        Confirmation::Confirmed
+    );
+
+    cluster.set_isr(1, &[4, 3, 2]);
+    for (now_ms, is_confirmed) in [(21_000, false), (26_999, false), (27_000, true)] {
+        let result = confirm(&mut cluster, &mut check, now_ms);
+        assert_eq!(result == Confirmation::Confirmed, is_confirmed, "{now_ms}");
     }
 }
 

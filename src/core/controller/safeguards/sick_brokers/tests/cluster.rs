@@ -52,6 +52,8 @@ pub(super) struct Cluster {
     pub world: World,
     pub faults: [Fault; 4],
     pub verdicts: BTreeSet<(i32, Illness)>,
+    /// If set, only the partitions that this broker leads get writes.
+    pub only_busy_leader: Option<usize>,
     logs: [Logs; 6],
     applied: [i64; 4],
     is_blocked: [bool; 4],
@@ -73,6 +75,7 @@ impl Cluster {
                 world,
                 faults: [Fault::None; 4],
                 verdicts: BTreeSet::new(),
+                only_busy_leader: None,
                 logs: Default::default(),
                 applied: [0; 4],
                 is_blocked: [false; 4],
@@ -149,7 +152,9 @@ impl Cluster {
         if logs.epochs.0 != it.leader_epoch() {
             (logs.caught_up_at, logs.has_fetched) = ([now; 4], [false; 4]);
         }
-        logs.ends[leader] += i64::from(writes(leader) && it.isr().len() > 1 && !(0..6).any(waits));
+        let is_busy = self.only_busy_leader.is_none_or(|busy| busy == leader);
+        logs.ends[leader] +=
+            i64::from(is_busy && writes(leader) && it.isr().len() > 1 && !(0..6).any(waits));
         let mut isr = it.isr().to_vec();
         for id in (1..=3).filter(|id| *id != leader) {
             let is_cut_off = matches!(faults[leader], Fault::Unreachable | Fault::Pause)

@@ -99,6 +99,29 @@ fn other_patterns_move_nothing() {
     }
 }
 
+/// Only broker 1 has writes, so it looks unreachable when all links fail, and the controller tests
+/// a link between the others.
+#[test]
+fn failed_link_test_blocks_the_failover_only_until_a_link_returns() {
+    for outage_s in [25, 70, 600] {
+        for is_back in [false, true] {
+            for (has_login, mut cluster) in Cluster::all("failover") {
+                cluster.only_busy_leader = Some(1);
+                cluster.within(16, |_| false);
+                cluster.faults = [Fault::Unreachable; 4];
+                let case = format!("{outage_s} s, {is_back}, {has_login}");
+                assert!(!cluster.within(outage_s, Cluster::has_list), "{case}");
+
+                cluster.faults = [Fault::None; 4];
+                if !is_back {
+                    cluster.faults[1] = Fault::Unreachable;
+                }
+                assert_eq!(cluster.within(40, Cluster::has_list), !is_back, "{case}");
+            }
+        }
+    }
+}
+
 #[test]
 fn last_candidate_is_not_fenced() {
     for (_, mut it) in Cluster::all("failover") {

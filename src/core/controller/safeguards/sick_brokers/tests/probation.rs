@@ -236,7 +236,7 @@ fn probation_with_a_spare_follower_passes_if_that_one_rejoins_in_time() {
     use Outcome::{Failed, Released, Unchanged};
     let rows: [(&str, Event, u64, Outcome); 10] = [
         ("rejoins", rejoin, 6_000, Released),
-        ("rejoins late", rejoin, 6_001, Failed),
+        ("rejoins between two checks", rejoin, 6_001, Released),
         ("nothing yet", |_| {}, 6_000, Unchanged),
         ("nothing", |_| {}, 6_001, Failed),
         (
