@@ -6,10 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::backoff::{probation_backoff_ms, replica_lag_max_ms};
 use super::fault_isolation::{UnreachableLeaderCheck, plan_follower_disk_tests};
 use super::monitor::{BrokerMonitor, max_sick_brokers};
 use super::moves::FailoverPlanner;
-use super::quarantine::{Quarantine, ReleaseDecision, probation_backoff_ms, replica_lag_max_ms};
+use super::quarantine::{Quarantine, ReleaseDecision};
 use super::verdict::FollowerStallPattern;
 use crate::controller::configs::own;
 use crate::controller::safeguards::broker_access::BrokerLogQueries;

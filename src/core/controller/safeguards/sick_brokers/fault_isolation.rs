@@ -10,9 +10,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::backoff::probation_backoff_ms;
 use super::monitor::BrokerMonitor;
 use super::moves::FailoverPlanner;
-use super::quarantine::probation_backoff_ms;
 use super::verdict::FollowerStallPattern;
 use crate::controller::View;
 use crate::image::{Image, PartitionKey, ScanPosition};

@@ -101,6 +101,7 @@
 //!   deletes `kraftd.sick.brokers`.
 
 mod applied_offset;
+mod backoff;
 mod commit_progress;
 mod evacuation;
 mod external_monitor;

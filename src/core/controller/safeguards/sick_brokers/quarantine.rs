@@ -4,6 +4,7 @@
 //! the broker must pass a *probation*: it leads one partition, and a follower must fetch from it.
 //! The backoff before the next probation doubles with each failure.
 
+use super::backoff::{probation_backoff_ms, replica_lag_max_ms};
 use super::evacuation::{Evacuation, EvacuationStatus};
 use super::fault_isolation::{FollowerFetchTest, FollowerFetchTestStatus};
 use super::moves::{FailoverPlanner, isr_without};
@@ -12,29 +13,6 @@ use crate::controller::partitions::leaders::CHECKS_MAX;
 use crate::image::{Broker, FoundPartition, ScanPosition};
 use crate::records::VersionedRecord;
 use crate::types::{BrokerEpoch, Illness, Instant};
-
-/// The longest backoff before a sick broker is tried as a leader again, in multiples of the first
-/// backoff.
-const PROBATION_BACKOFF_FACTOR_MAX: u64 = 10;
-
-/// The brokers' `replica.lag.time.max.ms`, after which a leader drops a lagging follower. We assume
-/// that the controller's static config has the same value as theirs.
-pub(super) fn replica_lag_max_ms(view: &View<'_>) -> u64 {
-    view.settings
-        .static_configs
-        .get(crate::keys::REPLICA_LAG)
-        .and_then(|text| text.trim().parse::<u32>().ok())
-        .map_or(30_000, u64::from)
-}
-
-/// How long a quarantined broker waits for its next trial as a leader after this number of
-/// `failures`.
-pub(super) fn probation_backoff_ms(view: &View<'_>, failures: u32) -> u64 {
-    replica_lag_max_ms(view)
-        * 2_u64
-            .saturating_pow(failures)
-            .min(PROBATION_BACKOFF_FACTOR_MAX)
-}
 
 /// The illness that was diagnosed for one registration of a broker.
 #[derive(Clone, Copy, Debug)]
