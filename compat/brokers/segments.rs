@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use bytes::Buf as _;
+use bytes::{Buf as _, Bytes};
+use kafka_protocol::records::RecordBatchDecoder;
 use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::types::{Epoch, Offset, Timestamp};
 
@@ -13,6 +14,7 @@ pub(crate) struct Batch {
     /// The offset after its records.
     pub(crate) end: i64,
     pub(crate) epoch: i32,
+    pub(crate) bytes: i64,
 }
 
 /// The segments in a replica's folder with their first offsets, in order.
@@ -43,10 +45,42 @@ pub(crate) fn batches(segment: &Path) -> Vec<Batch> {
             position,
             end,
             epoch,
+            bytes: 12 + i64::from(length),
         });
         position += 12 + length as usize;
     }
     all
+}
+
+/// The offset and the timestamp of each message.
+pub(crate) fn timestamps(segment: &Path) -> Vec<(i64, i64)> {
+    let mut bytes = Bytes::from(fs::read(segment).unwrap_or_default());
+    let mut all = Vec::new();
+    // The last batch can be incomplete.
+    while let Ok(batch) = RecordBatchDecoder::decode(&mut bytes) {
+        all.extend(
+            batch
+                .records
+                .iter()
+                .map(|record| (record.offset, record.timestamp)),
+        );
+    }
+    all
+}
+
+/// Loses the end of the segment before the last one, as a power cut does just after a roll. The
+/// last segment stays, but is empty.
+pub(crate) fn leave_hole(folder: &Path, from: i64) {
+    let all = list(folder);
+    let [.., (_, old), (_, new)] = &all[..] else {
+        panic!("no roll in {all:?}");
+    };
+    let lost = batches(old).into_iter().find(|batch| batch.end > from);
+    for (segment, length) in [(old, lost.expect("a longer segment").position), (new, 0)] {
+        let file = fs::File::options().write(true).open(segment);
+        file.and_then(|file| file.set_len(length as u64))
+            .expect("a writable file");
+    }
 }
 
 /// Appends messages as a leader has them before a follower fetches.

@@ -1,6 +1,7 @@
 //! The answers of brokers, compared with those that the model of the simulation and the twins gives
 //! for their files. `LOG_ENDS=record` writes the fixtures.
 
+use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
@@ -8,7 +9,7 @@ use std::{fs, thread};
 
 use kraftd_core::types::Uuid;
 use kraftd_core::types::cleanup::Cleanup;
-use kraftd_core::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, Questions};
+use kraftd_core::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, Questions, TimeSearch};
 
 use super::client::{TIMEOUT, query, until_led};
 use super::pair::{self, A, B};
@@ -78,6 +79,8 @@ fn in_files(cluster: &Cluster, id: i32, topic: &str) -> TrueLog {
     let batches = Vec::from_iter(all.iter().flat_map(|(_, file)| segments::batches(file)));
     let start = all.first().map_or(0, |(first, _)| *first);
     let is_compacted = topic == "compacted";
+    let timestamps =
+        BTreeMap::from_iter(all.iter().flat_map(|(_, file)| segments::timestamps(file)));
     let entry = |offset: i64| {
         let batch = batches.iter().find(|batch| batch.end > offset);
         let written = batch.filter(|_| !is_compacted).map(|batch| batch.epoch);
@@ -86,6 +89,11 @@ fn in_files(cluster: &Cluster, id: i32, topic: &str) -> TrueLog {
             id: offset,
             is_expired: false,
             is_unseen: false,
+            is_missing: false,
+            timestamp: timestamps.get(&offset).copied().unwrap_or(-1),
+            bytes: batch
+                .filter(|batch| batch.end == offset + 1)
+                .map_or(0, |batch| batch.bytes),
         }
     };
     let end = batches.last().map_or(start, |last| last.end);
@@ -154,6 +162,11 @@ fn partitions(cluster: &Cluster, id: i32, leader: i32) -> Vec<QueriedPartition> 
         partition.questions = Some(Box::new(Questions {
             epochs: vec![0, 1],
             wants_first_retained: true,
+            searches: vec![
+                TimeSearch::Newest,
+                TimeSearch::FirstSince(1),
+                TimeSearch::FirstSince(i64::MAX),
+            ],
             cleanup: Cleanup::of_topic(value),
         }));
         match &*partition.topic {

@@ -36,7 +36,10 @@ pub fn decide(
         Request::ControllerRegistration(body) => register_controller::decide(view, &body),
         Request::AlterClientQuotas(body) => quotas::decide(view, &body),
         Request::AlterUserScramCredentials(body) => scram::decide(view, &body),
-        Request::AlterConfigs(body) => configs::legacy::decide(view, soft, context, &body),
+        Request::AlterConfigs(body) => {
+            let decision = configs::legacy::decide(view, soft, context, &body)?;
+            elect_before_claims_are_erased(view, soft, decision)
+        }
         Request::CreateDelegationToken(body) => tokens::create(view, soft, version, context, &body),
         Request::CreateAcls(body) => acls::create(view, soft, &body),
         Request::CreatePartitions(body) => {
@@ -48,14 +51,33 @@ pub fn decide(
         Request::ElectLeaders(body) => elect_leaders::decide(view, soft, body),
         Request::ExpireDelegationToken(body) => Ok(tokens::expire(view, soft, context, &body)),
         Request::IncrementalAlterConfigs(body) => {
-            configs::incremental::decide(view, soft, context, &body)
+            let decision = configs::incremental::decide(view, soft, context, &body)?;
+            elect_before_claims_are_erased(view, soft, decision)
         }
         Request::UnregisterBroker(body) => unregister::broker(view, soft, &body),
         Request::UnregisterController(body) => unregister::controller(view, &body),
         Request::ListPartitionReassignments(body) => reassign::list(view, &body),
         Request::RenewDelegationToken(body) => Ok(tokens::renew(view, soft, context, &body)),
-        Request::UpdateFeatures(body) => features::decide(view, version, &body),
+        Request::UpdateFeatures(body) => {
+            let decision = features::decide(view, version, &body)?;
+            elect_before_claims_are_erased(view, soft, decision)
+        }
     }
+}
+
+/// Puts the deferred elections in front of a change of configs or features that would make them
+/// impossible. The Java controller would have made these elections before the request.
+fn elect_before_claims_are_erased(
+    view: &View<'_>,
+    soft: &mut SoftState,
+    mut decision: Decision,
+) -> Result<Decision, ApiError> {
+    let claims = soft.safeguards.claims_erased_by(view, &decision.records);
+    let elections = soft
+        .safeguards
+        .end_waits(view, &claims, decision.records.len())?;
+    decision.records.splice(..0, elections);
+    Ok(decision)
 }
 
 /// Whether Java refuses all items before its queue, so that a timeout of 0 does not hide why.

@@ -185,6 +185,8 @@ pub(in crate::controller) struct Unregistering {
 pub(super) enum Phase {
     /// Counts the changes; none is written yet.
     Count(usize),
+    /// Makes the deferred elections in which Kafka would elect this broker.
+    EndWaits,
     /// Changes every partition of the broker once.
     Leave,
     /// Removes the broker from in-sync sets that it has joined again.

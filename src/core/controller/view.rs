@@ -47,6 +47,16 @@ pub struct View<'a> {
 }
 
 impl View<'_> {
+    /// A copy of the working image with `records` applied, which a rule has decided on this view.
+    pub(super) fn image_after(&self, records: &[VersionedRecord]) -> Image {
+        let mut image = self.image.clone();
+        for (written, offset) in records.iter().zip(self.next_offset.0..) {
+            let replayed = image.replay(&written.record, Offset(offset));
+            replayed.expect("a decision applies to the image on which it was made");
+        }
+        image
+    }
+
     /// The offset that the last of these records will get; the last offset of the log if there are
     /// none.
     #[must_use]

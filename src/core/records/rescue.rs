@@ -8,7 +8,7 @@ use super::tagged::{self, nullable, small};
 use crate::types::Uuid;
 use crate::types::ids::{base64url, parse_base64url};
 use crate::types::log_end::{Details, EpochEnd, LogEnd};
-use crate::types::proof::{Proof, prove};
+use crate::types::proof::{Proof, prove_with_reported_epochs};
 
 const VERSION: u64 = 1;
 
@@ -62,7 +62,8 @@ impl Rescue {
     /// Whether the evidence gives the proof.
     #[must_use]
     pub fn is_proven(&self) -> bool {
-        prove(&self.leader.log, &self.choice.log, self.is_unclean) == Ok(Some(self.proof))
+        prove_with_reported_epochs(&self.leader.log, &self.choice.log, self.is_unclean)
+            == Ok(Some(self.proof))
     }
 
     /// Both log ends, for people.
@@ -123,6 +124,7 @@ impl Candidate {
             may_be_compacted: fields["mayBeCompacted"].as_bool()?,
             epoch_ends: ends.collect::<Option<_>>()?,
             first_retained: nullable(&fields["firstRetained"], Value::as_i64)?,
+            ..Details::default()
         };
         Some(Self {
             broker: small(&fields["broker"])?,

@@ -26,11 +26,12 @@ impl Policy {
     }
 }
 
-/// `cleanup.policy` and `retention.ms`, as far as they are known.
+/// `cleanup.policy`, `retention.ms` and `remote.storage.enable`, as far as they are known.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cleanup {
     policy: Option<Policy>,
     retention_ms: Option<i64>,
+    is_tiered: bool,
 }
 
 impl Cleanup {
@@ -45,6 +46,7 @@ impl Cleanup {
                 true => Some(FOREVER),
                 false => value("retention.ms").map(|text| milliseconds(text, 1)),
             },
+            is_tiered,
         }
     }
 
@@ -59,6 +61,7 @@ impl Cleanup {
         Self {
             policy: value(POLICY).map(Policy::of),
             retention_ms: units.find_map(|(key, unit)| Some(milliseconds(value(key)?, unit))),
+            is_tiered: false,
         }
     }
 
@@ -68,12 +71,19 @@ impl Cleanup {
         Self {
             policy: self.policy.or(defaults.policy),
             retention_ms: self.retention_ms.or(defaults.retention_ms),
+            is_tiered: self.is_tiered,
         }
     }
 
     #[must_use]
     pub fn may_compact(self) -> bool {
         self.policy.is_none_or(|policy| policy.compacts)
+    }
+
+    /// Whether an intact replica surely has each message from its log start on, on its own disk.
+    #[must_use]
+    pub fn keeps_all_locally(self) -> bool {
+        !self.may_compact() && !self.is_tiered
     }
 
     /// The age at which a message surely expires.
@@ -97,6 +107,20 @@ mod tests {
         move |key| {
             let mut lines = lines.split(';');
             lines.find_map(|line| line.strip_prefix(key)?.strip_prefix('='))
+        }
+    }
+
+    #[test]
+    fn only_a_plain_topic_keeps_all_messages_locally() {
+        let usual = "log.cleanup.policy=delete";
+        for (topic, broker, keeps_all) in [
+            ("", usual, true),
+            ("", "", false),
+            ("cleanup.policy=compact,delete", usual, false),
+            ("remote.storage.enable=true", usual, false),
+        ] {
+            let both = Cleanup::of_topic(values(topic)).or(Cleanup::of_broker(values(broker)));
+            assert_eq!(both.keeps_all_locally(), keeps_all, "{topic} {broker}");
         }
     }
 

@@ -20,7 +20,8 @@ pub struct LogEnd {
     pub details: Option<Box<Details>>,
 }
 
-/// What only a Fetch shows. A Fetch counts against the quotas of the login.
+/// What the proofs need beyond the offsets. The epochs take a Fetch, which counts against the
+/// quotas of the controller's principal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Details {
     /// The leader epoch at the start of the log, if the broker knows it.
@@ -35,6 +36,32 @@ pub struct Details {
     pub epoch_ends: Vec<EpochEnd>,
     /// All messages below this offset are older than the retention time.
     pub first_retained: Option<i64>,
+    /// The answers to [`Question::Search`].
+    pub searches: Vec<(TimeSearch, SearchResult)>,
+    /// The size of the log. A query reads it along with a search, but only if it is the size of all
+    /// messages: the log starts at offset 0, and is neither compacted nor tiered.
+    pub size_bytes: Option<i64>,
+}
+
+/// The message that a ListOffsets request looks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TimeSearch {
+    /// The first message with the highest timestamp (KIP-734).
+    Newest,
+    /// The first message with at least this timestamp.
+    FirstSince(i64),
+}
+
+/// What a broker reports of the message that a [`TimeSearch`] looks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SearchResult {
+    Found {
+        offset: i64,
+        timestamp: i64,
+    },
+    NoMessage,
+    /// The search has failed, or the log may be compacted or tiered.
+    Unknown,
 }
 
 /// The answer to [`Question::EpochEnd`].
@@ -55,6 +82,7 @@ pub enum Question {
     /// Of an epoch below the last one.
     EpochEnd(i32),
     FirstRetained,
+    Search(TimeSearch),
 }
 
 /// What a query reads of one log, beyond the usual [`Details`].
@@ -62,6 +90,7 @@ pub enum Question {
 pub struct Questions {
     pub epochs: Vec<i32>,
     pub wants_first_retained: bool,
+    pub searches: Vec<TimeSearch>,
     /// The topic's own settings.
     pub cleanup: Cleanup,
 }
@@ -71,7 +100,10 @@ impl Questions {
         match question {
             Question::EpochEnd(epoch) if !self.epochs.contains(&epoch) => self.epochs.push(epoch),
             Question::FirstRetained => self.wants_first_retained = true,
-            Question::EpochEnd(_) | Question::Details => {}
+            Question::Search(search) if !self.searches.contains(&search) => {
+                self.searches.push(search);
+            }
+            Question::EpochEnd(_) | Question::Search(_) | Question::Details => {}
         }
     }
 }
@@ -93,8 +125,10 @@ impl LogEnd {
     pub fn answered(&self) -> impl Iterator<Item = Question> {
         self.details.iter().flat_map(|details| {
             let ends = details.epoch_ends.iter();
+            let searches = details.searches.iter();
             ends.map(|known| Question::EpochEnd(known.requested))
                 .chain(details.first_retained.map(|_| Question::FirstRetained))
+                .chain(searches.map(|(search, _)| Question::Search(*search)))
                 .chain([Question::Details])
         })
     }

@@ -4,6 +4,8 @@
 //! offset. Followers truncate to their leader, and adopt its log start. So the election of the
 //! *rival* can hurt the log of the *choice* at both ends.
 //!
+//! Offsets and epochs do not show a hole in a log. So the module `holes` can veto a proof.
+//!
 //! The functions read only what they need. If a fact is missing, they return the questions for the
 //! brokers, and the caller repeats the call with the answers.
 
@@ -48,6 +50,20 @@ pub struct Open {
 /// # Errors
 /// A fact is missing.
 pub fn prove(rival: &LogEnd, choice: &LogEnd, is_unclean: bool) -> Result<Option<Proof>, Open> {
+    let proof = prove_with_reported_epochs(rival, choice, is_unclean)?;
+    if proof == Some(Proof::Outdated) && Pair::new(rival, choice)?.may_hide_shared_epoch()? {
+        return Ok(None);
+    }
+    Ok(proof)
+}
+
+/// Like [`prove`], but assumes that compaction has hidden no shared epoch. Every rescue record must
+/// pass this, whichever release has written it.
+pub(crate) fn prove_with_reported_epochs(
+    rival: &LogEnd,
+    choice: &LogEnd,
+    is_unclean: bool,
+) -> Result<Option<Proof>, Open> {
     let is_longer = rival.end > choice.end;
     let may_be_outdated = is_unclean && rival.has_records() && choice.has_records();
     if !is_longer && !may_be_outdated {
@@ -65,45 +81,10 @@ pub fn prove(rival: &LogEnd, choice: &LogEnd, is_unclean: bool) -> Result<Option
     })
 }
 
-/// What the election of one replica does to the log of another one.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Damage {
-    /// The offsets that the other replica truncates.
-    pub dropped: Range<i64>,
-    /// The offsets that it deletes, because the leader's log starts later.
-    pub trimmed: Range<i64>,
-    /// The offsets that it has deleted, and that consumers can read again.
-    pub revived: Range<i64>,
-    /// Otherwise the answers do not show where the logs part. `dropped` is then empty if the epochs
-    /// show no difference, and else the whole log.
-    pub is_compared: bool,
-}
-
-/// `None` if `rival` equals `choice`, or replaces it in an unclean election.
-///
-/// # Errors
-/// A fact is missing.
-pub fn damage(rival: &LogEnd, choice: &LogEnd) -> Result<Option<Damage>, Open> {
-    if prove(rival, choice, true)?.is_some() {
-        return Ok(None);
-    }
-    let pair = Pair::new(rival, choice)?;
-    let is_prefix = choice.end <= rival.end && pair.is_prefix()?;
-    let shared_end = match is_prefix {
-        true => Some(choice.end),
-        false => pair.parting()?,
-    };
-    let damage = Damage {
-        dropped: shared_end.unwrap_or(choice.start).max(choice.start)..choice.end,
-        trimmed: pair.trimmed()?,
-        revived: pair.revived()?,
-        is_compared: is_prefix
-            || !(rival.has_records() && choice.has_records())
-            || shared_end.is_some_and(|end| end < choice.end),
-    };
-    let ranges = [&damage.dropped, &damage.trimmed, &damage.revived];
-    let is_equal = rival.end == choice.end && ranges.into_iter().all(Range::is_empty);
-    Ok((!is_equal).then_some(damage))
+/// Whether the answers show that `rival` has had each offset of `choice`, from the same leader.
+pub(super) fn covers(rival: &LogEnd, choice: &LogEnd) -> bool {
+    let is_prefix = || Pair::new(rival, choice)?.is_prefix();
+    rival.end >= choice.end && is_prefix() == Ok(true)
 }
 
 #[derive(Clone, Copy)]
@@ -145,13 +126,13 @@ impl Side<'_> {
     }
 }
 
-struct Pair<'a> {
+pub(super) struct Pair<'a> {
     rival: Side<'a>,
     choice: Side<'a>,
 }
 
 impl<'a> Pair<'a> {
-    fn new(rival: &'a LogEnd, choice: &'a LogEnd) -> Result<Self, Open> {
+    pub(super) fn new(rival: &'a LogEnd, choice: &'a LogEnd) -> Result<Self, Open> {
         let side = |log: &'a LogEnd, is_rival| {
             let details = log.details.as_deref().ok_or(Question::Details)?;
             Ok(Side {
@@ -170,17 +151,17 @@ impl<'a> Pair<'a> {
     }
 
     /// The messages of the rival that the choice has deleted.
-    fn revived(&self) -> Result<Range<i64>, Open> {
+    pub(super) fn revived(&self) -> Result<Range<i64>, Open> {
         self.rival.retained_below(self.choice.log.start)
     }
 
     /// The messages of the choice that the rival has deleted.
-    fn trimmed(&self) -> Result<Range<i64>, Open> {
+    pub(super) fn trimmed(&self) -> Result<Range<i64>, Open> {
         self.choice.retained_below(self.rival.log.start)
     }
 
     /// Whether the logs are equal wherever both have records. The rival is not the shorter one.
-    fn is_prefix(&self) -> Result<bool, Open> {
+    pub(super) fn is_prefix(&self) -> Result<bool, Open> {
         let (rival, choice) = (self.rival, self.choice);
         if !choice.log.has_records() || rival.log.start >= choice.log.end {
             return Ok(true);
@@ -213,9 +194,22 @@ impl<'a> Pair<'a> {
         }))
     }
 
+    /// Whether all committed records of the rival may be shared after all. A follower of a
+    /// compacted log can miss a whole epoch, and the logs then seem to part before that epoch.
+    fn may_hide_shared_epoch(&self) -> Result<bool, Open> {
+        let (rival, choice) = (self.rival, self.choice);
+        let may_be_compacted = rival.details.may_be_compacted || choice.details.may_be_compacted;
+        let Some(last) = choice.details.last_epoch.filter(|_| may_be_compacted) else {
+            return Ok(false);
+        };
+
+        let latest_parting = rival.end_of(last)?.end.min(choice.log.end);
+        Ok(rival.details.watermark <= latest_parting)
+    }
+
     /// The offset from which the logs share no record, as a follower would find it (KIP-279).
     /// Retention and compaction can hide an earlier one.
-    fn parting(&self) -> Result<Option<i64>, Open> {
+    pub(super) fn parting(&self) -> Result<Option<i64>, Open> {
         let epochs = self
             .rival
             .details

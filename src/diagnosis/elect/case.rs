@@ -6,8 +6,10 @@ use kraftd_core::controller::partitions::election::Election;
 use kraftd_core::controller::partitions::replica::ReplicaPhase;
 use kraftd_core::controller::partitions::rules::Rules;
 use kraftd_core::image::FoundPartition;
+use kraftd_core::types::damage::{Damage, damage};
+use kraftd_core::types::holes::has_hole;
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
-use kraftd_core::types::proof::{Damage, damage, prove};
+use kraftd_core::types::proof::prove;
 use kraftd_core::types::{NodeId, Uuid};
 
 use super::guards::Guard;
@@ -248,19 +250,16 @@ impl Case {
     /// justifies that. Without the answer to a question, the whole log is in doubt.
     pub(super) fn damage(&self, leader: i32, other: i32) -> Option<Damage> {
         let (own, log) = self.log_of(leader).zip(self.log_of(other))?;
-        let whole = Damage {
-            dropped: log.start..log.end,
-            trimmed: 0..0,
-            revived: 0..0,
-            is_compared: false,
-        };
+        let whole = Damage::of_whole_log(log);
         (leader != other).then(|| damage(own, log).unwrap_or(Some(whole)))?
     }
 
     /// Whether a controller that compares the logs would elect `rival` instead of `choice`.
     fn replaces(&self, rival: i32, choice: i32) -> bool {
         let logs = self.log_of(rival).zip(self.log_of(choice));
-        logs.is_some_and(|(rival, choice)| matches!(prove(rival, choice, true), Ok(Some(_))))
+        logs.is_some_and(|(rival, choice)| {
+            matches!(prove(rival, choice, true), Ok(Some(_))) && has_hole(rival, choice) != Ok(true)
+        })
     }
 
     /// The controller's own choice wins a tie, so that the list can stay as it is.

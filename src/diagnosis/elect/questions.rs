@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use kraftd_core::controller::safeguards::queried_partition;
 use kraftd_core::image::FoundPartition;
+use kraftd_core::types::damage::damage;
+use kraftd_core::types::holes::has_hole;
 use kraftd_core::types::log_end::{LogEnd, QueriedPartition, Question};
-use kraftd_core::types::proof::damage;
 
 /// The first query to each replica.
 pub fn first_query(found: FoundPartition<'_>) -> QueriedPartition {
@@ -24,7 +25,12 @@ pub fn next_queries<'a>(
     let mut questions = BTreeMap::<i32, Vec<Question>>::new();
     for (&rival, rival_log) in &logs {
         for (&choice, choice_log) in logs.iter().filter(|(id, _)| **id != rival) {
-            let open = damage(rival_log, choice_log).err().unwrap_or_default();
+            let open = match damage(rival_log, choice_log) {
+                Err(open) => open,
+                // The offsets show no damage, but they hide holes.
+                Ok(None) => has_hole(rival_log, choice_log).err().unwrap_or_default(),
+                Ok(Some(_)) => continue,
+            };
             for (id, question) in [(rival, open.rival), (choice, open.choice)] {
                 if let Some(question) = question {
                     questions.entry(id).or_default().push(question);

@@ -6,9 +6,9 @@ use std::ops::Range;
 use kraftd_core::controller::partitions::replica::ReplicaPhase;
 use kraftd_core::image::BrokerPhase;
 use kraftd_core::keys::{DEMOTED, SICK_BROKERS, TRUSTED_DISKS};
+use kraftd_core::types::damage::Damage;
 use kraftd_core::types::format::{EXAMPLES_MAX, count, examples, form, number};
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
-use kraftd_core::types::proof::Damage;
 use serde_json::{Value, json};
 
 use super::case::{Case, Obstacle, Outcome, Replica};
@@ -205,6 +205,7 @@ impl Cost {
         };
         let doubt = match (damage.is_compared, damage.dropped.is_empty()) {
             (true, _) => "",
+            _ if damage.has_hole => " The log of the elected replica would have a hole.",
             (false, true) => {
                 " The two logs cannot be compared: their epochs agree, but compaction or \
                  retention can hide a difference."

@@ -26,7 +26,7 @@ fn log(epochs: &[i32]) -> LogEnd {
             may_be_compacted: true,
             epoch_ends: epoch_ends.collect(),
             first_retained: Some(0),
-            watermark: 0,
+            ..Details::default()
         })),
     }
 }

@@ -2,12 +2,13 @@
 
 use std::collections::HashMap;
 
+use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{self as m, BrokerId, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use kraftd_core::types::ErrorCode;
-use kraftd_core::types::log_end::{NoLogEnd, QueriedPartition};
+use kraftd_core::types::log_end::{NoLogEnd, QueriedPartition, SearchResult, TimeSearch};
 
 /// For this replica id, followers answer too, and the high watermark is no limit.
 const DEBUGGING_REPLICA: BrokerId = BrokerId(-2);
@@ -15,6 +16,7 @@ const CONSUMER: BrokerId = BrokerId(-1);
 /// The special timestamps of ListOffsets.
 const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
+const MAX_TIMESTAMP: i64 = -3;
 /// The session epoch of a fetch that creates no session (KIP-227).
 const NO_SESSION: i32 = -1;
 /// The offset of ListOffsets if no message is as new as the requested time.
@@ -24,6 +26,8 @@ const NO_OFFSET: i64 = -1;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Listed {
     pub(crate) offset: i64,
+    /// Negative, unless a search by time has found a message that has a timestamp.
+    pub(crate) timestamp: i64,
     /// At the end of a log, this is the partition's epoch and says nothing about the records.
     pub(crate) epoch: Option<i32>,
 }
@@ -95,6 +99,7 @@ pub(crate) fn listed<'a>(
         match ErrorCode::of(it.error_code) {
             ErrorCode::None if it.offset >= 0 => Ok(Some(Listed {
                 offset: it.offset,
+                timestamp: it.timestamp,
                 epoch: Some(it.leader_epoch).filter(|epoch| *epoch >= 0),
             })),
             ErrorCode::None if it.offset == NO_OFFSET => Ok(None),
@@ -102,6 +107,64 @@ pub(crate) fn listed<'a>(
         }
     };
     batch.map(read).collect()
+}
+
+/// The timestamp with which [`list_by_time`] makes this search.
+pub(crate) const fn timestamp_of(search: TimeSearch) -> i64 {
+    match search {
+        TimeSearch::Newest => MAX_TIMESTAMP,
+        TimeSearch::FirstSince(timestamp) => timestamp,
+    }
+}
+
+/// The meaning of one result of [`listed`] for a search by time.
+pub(crate) const fn search_result(listed: Result<Option<Listed>, NoLogEnd>) -> SearchResult {
+    match listed {
+        // A negative timestamp would have a special meaning in the next search.
+        Ok(Some(Listed {
+            offset, timestamp, ..
+        })) if timestamp >= 0 => SearchResult::Found { offset, timestamp },
+        Ok(None) => SearchResult::NoMessage,
+        Ok(Some(_)) | Err(_) => SearchResult::Unknown,
+    }
+}
+
+/// Asks for the sizes of these logs. Needs DESCRIBE on the cluster.
+pub(crate) fn describe_sizes(partitions: &[&QueriedPartition]) -> m::DescribeLogDirsRequest {
+    let topics = partitions.chunk_by(|one, other| one.topic == other.topic);
+    let topics = topics.map(|all| {
+        DescribableLogDirTopic::default()
+            .with_topic(TopicName(StrBytes::from_string(all[0].topic.to_string())))
+            .with_partitions(all.iter().map(|partition| partition.index.0).collect())
+    });
+    m::DescribeLogDirsRequest::default().with_topics(Some(topics.collect()))
+}
+
+/// The bytes of each log, in the order of `partitions`. A refused request names no log.
+pub(crate) fn sizes(
+    partitions: &[&QueriedPartition],
+    response: &m::DescribeLogDirsResponse,
+) -> Vec<Option<i64>> {
+    let mut found = HashMap::with_capacity(partitions.len());
+    for topic in response
+        .results
+        .iter()
+        .flat_map(|directory| &directory.topics)
+    {
+        // A future log is the incomplete copy of a replica that moves to another directory.
+        for log in topic.partitions.iter().filter(|log| !log.is_future_key) {
+            found.insert(
+                (topic.name.as_str(), log.partition_index),
+                log.partition_size,
+            );
+        }
+    }
+
+    let size_of = |partition: &&QueriedPartition| {
+        let size = found.get(&(&*partition.topic, partition.index.0));
+        size.copied().filter(|bytes| *bytes >= 0)
+    };
+    partitions.iter().map(size_of).collect()
 }
 
 /// Fetches as a consumer that has read each epoch far beyond its end. The broker corrects that

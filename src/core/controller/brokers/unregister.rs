@@ -26,10 +26,18 @@ pub(in crate::controller) fn broker(
     let id = NodeId(request.broker_id.0);
     let broker = view.image.broker(id).ok_or_else(|| not_registered(id))?;
     let mut records = soft.safeguards.draft(view);
-    let next = leaders::leave_all(view, id, ScanPosition::default(), &mut records);
+
+    // Deferred elections must precede the changes of their partitions, which needs further steps.
+    let start = ScanPosition::default();
+    let next = if soft.safeguards.has_pending_claims(view, id) {
+        Some(start)
+    } else {
+        leaders::leave_all(view, id, start, &mut records)
+    };
     let Some(position) = next else {
         return Ok(remove(view, soft, broker, records));
     };
+
     // Nothing is written before it is known whether there are too many changes.
     let left = Unregistering {
         id,
@@ -68,6 +76,16 @@ pub(in crate::controller) fn step(
                 return Err(too_large());
             }
             left.phase = Phase::Count(count);
+
+            if position.is_none() && soft.safeguards.has_pending_claims(view, id) {
+                (position, Phase::EndWaits)
+            } else {
+                (position, Phase::Leave)
+            }
+        }
+        Phase::EndWaits => {
+            let safeguards = &mut soft.safeguards;
+            let position = safeguards.end_waits_of_broker(view, id, left.position, &mut records);
             (position, Phase::Leave)
         }
         Phase::Leave => {

@@ -193,6 +193,12 @@ impl<'a> Change<'a> {
         self.ungated_record()
     }
 
+    /// Whether this change leaves the ISR as it is, and keeps the replica of `broker`.
+    pub(super) fn keeps_isr_and_replica(mut self, broker: i32) -> bool {
+        self.complete_reassignment();
+        *self.isr == *self.old.isr() && self.replicas.contains(&broker)
+    }
+
     /// The record of the new assignment alone. It elects no leader and
     /// ends no reassignment, so another change can follow from the same state.
     #[must_use]

@@ -5,7 +5,7 @@
 //! Any later change of the partition that finds the wanted ones in sync completes the reassignment:
 //! see `partition_change`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_protocol::messages::alter_partition_reassignments_request::ReassignablePartition;
 use kafka_protocol::messages::{
@@ -20,7 +20,7 @@ use super::leaders::{ElectionConfig, ElectionConfigs};
 use super::partition_change::Change;
 use super::rules::Rules;
 use crate::controller::levels::metadata_version;
-use crate::controller::safeguards::SafeguardPolicy;
+use crate::controller::safeguards::{PendingClaim, SafeguardPolicy};
 use crate::controller::topics::new_partitions::check_assignment;
 use crate::controller::topics::protection::Limits;
 use crate::controller::topics::topic_names;
@@ -36,19 +36,86 @@ use crate::types::{ApiError, ErrorCode, PartitionId};
 /// records are written in one batch. Version 0 always allows other replication factors.
 ///
 /// # Errors
-/// `POLICY_VIOLATION` if the request names too many partitions.
+/// `POLICY_VIOLATION` if the request names too many partitions, or needs too many elections.
 pub(in crate::controller) fn decide(
     view: &View<'_>,
     soft: &mut SoftState,
     request: AlterPartitionReassignmentsRequest,
 ) -> Result<Decision, ApiError> {
-    let response = AlterPartitionReassignmentsResponse::default();
     if request.topics.is_empty() {
-        let reply = Reply::AlterPartitionReassignments(response);
-        return Ok(Decision::only(reply));
+        let response = AlterPartitionReassignmentsResponse::default();
+        return Ok(Decision::only(Reply::AlterPartitionReassignments(response)));
     }
     let named = request.topics.iter();
-    check_item_limit(named.map(|topic| 1 + topic.partitions.len()).sum())?;
+    let item_count = named.map(|topic| 1 + topic.partitions.len()).sum();
+    check_item_limit(item_count)?;
+
+    let claims = erased_claims(view, soft, &request);
+    let elections = soft.safeguards.end_waits(view, &claims, item_count)?;
+    if elections.is_empty() {
+        return Ok(reassign(view, soft, request));
+    }
+
+    // The Java controller has made these elections already, so the changes start from their result.
+    let image = view.image_after(&elections);
+    let after_elections = View {
+        image: &image,
+        next_offset: view.last_of(&elections).next(),
+        ..*view
+    };
+    let mut decision = reassign(&after_elections, soft, request);
+    decision.records.splice(..0, elections);
+    Ok(decision)
+}
+
+/// The claims of deferred elections that the request would erase, because it gives the ISR of their
+/// partition to other replicas, or removes the replica that Kafka would elect.
+fn erased_claims<'a>(
+    view: &View<'a>,
+    soft: &SoftState,
+    request: &AlterPartitionReassignmentsRequest,
+) -> Vec<PendingClaim<'a>> {
+    if view.image.leaderless_count() == 0 {
+        return Vec::new();
+    }
+    let configs = ElectionConfigs::new(view);
+    let rules = Rules::new(SafeguardPolicy::of(view));
+    let any_factor = request.allow_replication_factor_change;
+    let mut limits = Limits::new(view);
+    let drained = limits.drained(view, targets(view, request));
+
+    // A request can name a partition twice.
+    let mut claims = BTreeMap::new();
+    for requested in &request.topics {
+        let Some(topic) = view.image.topic_by_name(&requested.name) else {
+            continue;
+        };
+        for wanted in &requested.partitions {
+            let index = PartitionId(wanted.partition_index);
+            let found = view.image.partition(topic.id(), index);
+            let Some(claim) = found.and_then(|found| soft.safeguards.pending_claim(view, found))
+            else {
+                continue;
+            };
+
+            let config = configs.of_topic(topic);
+            let limits = (&mut limits, drained.as_slice());
+            if let Ok(change) = alter(rules, (topic, config), wanted, any_factor, limits)
+                && !change.keeps_isr_and_replica(claim.choice.broker)
+            {
+                claims.insert(claim.partition.key(), claim);
+            }
+        }
+    }
+    claims.into_values().collect()
+}
+
+/// Starts, changes or cancels the reassignment of each partition in the request.
+fn reassign(
+    view: &View<'_>,
+    soft: &mut SoftState,
+    request: AlterPartitionReassignmentsRequest,
+) -> Decision {
     let any_factor = request.allow_replication_factor_change;
     let mut records = soft.safeguards.draft(view);
     let mut changed = BTreeSet::new();
@@ -101,15 +168,12 @@ pub(in crate::controller) fn decide(
         let topic = reply::ReassignableTopicResponse::default().with_name(requested.name);
         responses.push(topic.with_partitions(partitions));
     }
-    let response = response
+    let response = AlterPartitionReassignmentsResponse::default()
         .with_error_message(None)
         .with_allow_replication_factor_change(any_factor)
         .with_responses(responses);
     let reply = Reply::AlterPartitionReassignments(response);
-    Ok(Decision::atomic(
-        soft.safeguards.finish(view, records),
-        reply,
-    ))
+    Decision::atomic(soft.safeguards.finish(view, records), reply)
 }
 
 /// Each known partition of a request that gets new replicas, with those.

@@ -14,7 +14,7 @@ use crate::types::log_end::{
     LogAnswer, LogEnd, LogQuery, NoLogEnd, QueriedPartition, QueryFailure, Question, Questions,
     Wanted,
 };
-use crate::types::{BrokerEpoch, Instant, NodeId, NoteKind, SecurityProtocol, quote};
+use crate::types::{BrokerEpoch, Instant, NodeId, NoteKind, SecurityProtocol, Uuid, quote};
 
 const PARTITIONS_PER_QUERY_MAX: usize = 2_000;
 /// How long the next query to a broker waits for the answer to the previous one.
@@ -150,6 +150,18 @@ impl BrokerLogQueries {
             .entry(id)
             .or_default()
             .on_unfenced(now);
+    }
+
+    pub(super) fn on_fenced(&mut self, id: NodeId, now: Instant) {
+        self.unfenced_periods.entry(id).or_default().fenced_at = now;
+    }
+
+    /// Whether the last answer of `broker` has denied us a permission on this topic.
+    pub(super) fn has_denied_topic(&self, broker: &Broker, topic_id: Uuid) -> bool {
+        self.state(broker).is_some_and(|state| match &state.access {
+            QueryAbility::Denied(partition) => partition.topic_id == topic_id,
+            _ => false,
+        })
     }
 
     /// Whether broker `id` is fenced, but its process has recently shown that it is starting up.

@@ -151,6 +151,7 @@ impl Safeguards {
                     .start_waiting_for_comparison(&comparator, deferred);
             }
         }
+        self.comparisons.on_records_decided(view, &draft.records);
         draft.records
     }
 

@@ -105,6 +105,7 @@ pub(super) use events::HeartbeatOutcome;
 pub use events::Safeguards;
 pub use log_comparison::ComparisonCounts;
 pub(super) use log_comparison::gate::{ComparisonGate, DeferredElection};
+pub(super) use log_comparison::waiting_election::PendingClaim;
 pub use policy::{BrokerList, SafeguardPolicy, SickBrokerAction, StaticConfigSource};
 pub(super) use replaced_disks::{DirectoryRefusal, ReplacedDiskRule};
 pub(super) use shutdown_guard::ShutdownDecision;

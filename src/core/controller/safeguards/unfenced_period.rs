@@ -1,4 +1,5 @@
-//! Remembers across a broker's restarts when it was unfenced, and whether it answers our queries.
+//! Remembers across a broker's restarts when it was fenced and unfenced, and whether it answers our
+//! queries.
 
 use crate::image::Broker;
 use crate::types::{BrokerEpoch, Instant};
@@ -12,6 +13,9 @@ pub(super) const UNREACHABLE_MS: u64 = 20_000;
 pub(super) struct UnfencedPeriod {
     /// When the broker was last unfenced; `None` if an earlier controller unfenced it.
     pub unfenced_at: Option<Instant>,
+    /// When the broker was last fenced. If an earlier controller fenced it, the time at which this
+    /// one became active.
+    pub fenced_at: Instant,
     /// The last broker epoch in which the broker answered a query, even with a refusal.
     answered_in_epoch: Option<BrokerEpoch>,
     /// The broker's process has never answered a log query, although it sent heartbeats while the

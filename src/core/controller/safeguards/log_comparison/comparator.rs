@@ -153,6 +153,7 @@ impl<'a> LogComparator<'a> {
             election,
             base_wait_ms: self.base_wait_ms,
             allows_unclean: self.election_configs.allows_unclean(found.topic),
+            follows_unclean_shutdown: history.may_have_crashed(election.choice),
         };
 
         let replicas = partition.replicas().iter().filter_map(|&id| {
@@ -211,6 +212,13 @@ impl<'a> LogComparator<'a> {
             Some(directory) => change.directory(leader, directory).ungated_record(),
             None => change.ungated_record(),
         }
+    }
+
+    /// The reason for which Kafka could elect broker `id`, if that broker ran and no other did.
+    pub(super) fn claim_of(&self, found: FoundPartition<'a>, id: i32) -> Option<Claim> {
+        let is_only_candidate = |broker| broker == id;
+        let election = self.restarted_election(found).may_lead(&is_only_candidate);
+        election.choice().map(|choice| choice.claim)
     }
 
     /// The change that runs the partition's election from the start. Kafka may choose another

@@ -4,14 +4,16 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::comparator::{DeferredElectionValidity, LogComparator};
-use super::ending::report_comparison;
+use super::ending::{ComparisonCounts, ComparisonEnding};
 use super::gate::{BrokerHistory, ComparisonGate, DeferredElection, PossiblyUncleanShutdown};
 use super::verdict::ComparisonVerdict;
-use super::waiting_election::WaitingElection;
+use super::waiting_election::{PendingClaim, WaitingElection};
+use crate::controller::partitions::election::{Choice, Claim};
 use crate::controller::safeguards::broker_access::{BrokerLogQueries, LogAnswerState};
-use crate::controller::safeguards::{DecisionDraft, SafeguardPolicy};
+use crate::controller::safeguards::{DecisionDraft, ElectionOutcome, SafeguardPolicy};
 use crate::controller::{Settings, View};
-use crate::image::{Broker, Image, PartitionKey, ScanPosition};
+use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
+use crate::records::{Record, VersionedRecord};
 use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, Wanted};
 use crate::types::{BrokerNote, Instant, NodeId, Note, NoteKind};
 
@@ -26,16 +28,6 @@ const ELECTIONS_PER_EXTRA_RECHECK_MS: usize = 200;
 const TEXT_NOTES_MAX: usize = 10;
 /// How many brokers are reported to `kraftd status` as owing an answer to a log comparison.
 const AWAITED_BROKER_NOTES_MAX: usize = 200;
-
-/// Counts the elections that have taken place after a log comparison, for the metrics.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ComparisonCounts {
-    pub compared: u64,
-    /// The elections whose winner was not the replica that Kafka would have elected.
-    pub overruled: u64,
-    /// The elections that took place although a replica had not answered.
-    pub incomplete: u64,
-}
 
 /// Who writes the records of an election once its comparison has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,6 +101,10 @@ impl LogComparisons {
         };
         let mut access = BrokerLogQueries::default();
         for broker in image.brokers().values() {
+            // The metadata has no time of a fencing. The latest possible one makes all earlier
+            // fencings count as simultaneous, but not one that follows long after this activation.
+            access.on_fenced(broker.id, now);
+
             if broker.fenced {
                 access.starting_until.insert(broker.id, starting_until);
             } else if may_inherit_elections {
@@ -194,6 +190,28 @@ impl LogComparisons {
             history.suspect_shutdowns.remove(&id);
         }
         self.on_broker_starting(view, id);
+    }
+
+    /// Notes the time for each broker that `records` fence, which are the next to be written.
+    pub(in crate::controller) fn on_records_decided(
+        &mut self,
+        view: &View<'_>,
+        records: &[VersionedRecord],
+    ) {
+        for written in records {
+            let id = match &written.record {
+                Record::BrokerRegistrationChange(change) if change.fenced > 0 => change.broker_id,
+                // A new process starts fenced, also if the old one has not been fenced yet.
+                Record::RegisterBroker(registration) if registration.fenced => {
+                    registration.broker_id
+                }
+                _ => continue,
+            };
+            let previous = view.image.broker(NodeId(id));
+            if previous.is_none_or(|previous| !previous.fenced) {
+                self.access.on_fenced(NodeId(id), view.now.instant);
+            }
+        }
     }
 
     /// Counts broker `id` as starting for one session timeout: its process runs, but is not ready
@@ -467,30 +485,73 @@ impl LogComparisons {
                 draft.add_election(comparator.restarted_election(found));
             }
             Some((verdict, candidates)) => {
-                let (leader, proof) = match verdict {
-                    ComparisonVerdict::ElectBetterReplica { broker, proof } => {
-                        (broker, Some(proof))
-                    }
-                    _ => (candidates.choice.broker, None),
-                };
-
-                let is_incomplete = candidates.all().any(|replica| replica.log.is_none());
-                self.counts.compared += 1;
-                self.counts.incomplete += u64::from(is_incomplete);
-                self.counts.overruled += u64::from(proof.is_some());
-                for replica in candidates.all() {
-                    self.access
-                        .on_election_concluded(view, NodeId(replica.broker), key);
-                }
-
-                if let Some(leader_change) = comparator.election_record(found, leader) {
-                    let claim = election.choice.claim;
-                    let evidence = report_comparison(found, &candidates, claim, leader, proof);
-                    draft.extend([evidence, leader_change]);
-                }
+                let ending =
+                    ComparisonEnding::new(found, election.choice.claim, candidates, &verdict);
+                ending.elect(comparator, &mut self.access, &mut self.counts, draft);
             }
         }
         self.waiting.remove(&key);
+    }
+
+    /// The replica that Kafka would have elected by now, if the election of `found` waits for a log
+    /// comparison and is not on hold.
+    pub(super) fn deferred_choice(
+        &self,
+        comparator: &LogComparator<'_>,
+        found: FoundPartition<'_>,
+    ) -> Option<Choice> {
+        let view = comparator.view;
+        let partition = found.state;
+
+        if let Some(election) = self.waiting.get(&found.key())
+            && election.leader_epoch == partition.leader_epoch()
+        {
+            let choice = election.choice;
+            let is_on_hold = !view.image.has_online_replica(partition, choice.broker);
+            let has_claim = comparator.claim_of(found, choice.broker).is_some();
+            return (has_claim && !is_on_hold).then_some(choice);
+        }
+
+        // A new active controller may not have reached this partition yet. That says nothing of an
+        // unclean election, for which the Java controller too can wait until its periodic round.
+        let choice = comparator.restarted_election(found).choice();
+        let gate = self.gate(view);
+        match ElectionOutcome::from_choice(choice, gate.as_ref(), found, partition.replicas()) {
+            ElectionOutcome::AfterComparison(choice) if choice.claim != Claim::First => {
+                Some(choice)
+            }
+            _ => None,
+        }
+    }
+
+    /// Adds the records of the election that waits with `claim` to `draft`, without any further
+    /// answer. Adds none if Kafka's choice can no longer lead, and no rival has a proof.
+    ///
+    /// The election stays in memory until the next check finds its leader, because the caller may
+    /// fail to write the records.
+    pub(super) fn end_wait(
+        &mut self,
+        comparator: &LogComparator<'_>,
+        claim: PendingClaim<'_>,
+        draft: &mut DecisionDraft<'_>,
+    ) {
+        let found = claim.partition;
+        self.start_waiting_for_comparison(comparator, DeferredElection::new(found, claim.choice));
+        let Some(election) = self.waiting.get(&found.key()) else {
+            return;
+        };
+        let Some(mut candidates) =
+            comparator.candidates(&self.history, &self.access, found, election)
+        else {
+            return;
+        };
+
+        candidates.stop_waiting();
+        let verdict = candidates.verdict(claim.choice.claim);
+        if verdict != ComparisonVerdict::StartOver {
+            let ending = ComparisonEnding::new(found, claim.choice.claim, candidates, &verdict);
+            ending.elect(comparator, &mut self.access, &mut self.counts, draft);
+        }
     }
 
     /// Builds the outgoing log queries for the elections that still wait for a log comparison.

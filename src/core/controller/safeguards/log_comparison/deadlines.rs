@@ -2,14 +2,17 @@
 //!
 //! | the broker of a replica, Kafka's choice included | the election waits for it |
 //! |---|---|
-//! | is down, has lost the directory, or is known as unreachable | not at all |
+//! | has lost the directory, or is known as unreachable | not at all |
+//! | is down, and has failed together with Kafka's choice | while Kafka's choice is warming up |
+//! | is down otherwise | not at all |
 //! | has been unfenced for over a minute | 5 s (the *base wait*), or 10 s after a partial answer |
 //! | was unfenced in the last minute (is *warming up*) | until it answers, or that minute ends |
-//! | loads its logs | 5 s, and longer while no rival of Kafka's choice runs |
+//! | loads its logs | 5 s, and longer while Kafka's choice is warming up or no rival of it runs |
 //!
 //! The minute belongs to the broker, so all its partitions wait for its answer alike. No wait lasts
-//! longer than 5 minutes. If `kraftd.election.compare.ms` is set, this table does not apply, and
-//! the election waits that long for every replica.
+//! longer than 5 minutes. A requested election, and one for a topic that allows unclean elections,
+//! waits only for the base wait. If `kraftd.election.compare.ms` is set, this table does not apply,
+//! and the election waits that long for every replica.
 
 use super::waiting_election::WaitingElection;
 use crate::controller::View;
@@ -23,6 +26,9 @@ const UNFENCED_BROKER_WAIT_FACTOR: u64 = 12;
 /// The longest that any election waits for a log comparison, in multiples of the default timeout of
 /// 5 s.
 const ELECTION_WAIT_FACTOR_MAX: u64 = 60;
+/// Two brokers have failed together if their fencings are at most so many session timeouts apart.
+/// One can be fenced at its crash, and the other when a new controller's first session expires.
+const COMMON_FAILURE_SESSIONS: u64 = 2;
 
 /// Decides how long one deferred election waits for each replica to answer its log query, while
 /// `kraftd.election.compare.ms` is not set.
@@ -35,6 +41,8 @@ pub(super) struct ReplicaAnswerDeadlines<'a> {
     /// Whether the topic allows unclean elections. It has then chosen availability, so its
     /// elections wait no longer for brokers that have just restarted.
     pub allows_unclean: bool,
+    /// Whether the broker of Kafka's choice may have had an unclean shutdown, as in a power cut.
+    pub follows_unclean_shutdown: bool,
 }
 
 impl ReplicaAnswerDeadlines<'_> {
@@ -56,9 +64,10 @@ impl ReplicaAnswerDeadlines<'_> {
         } else if can_lead {
             is_in_base_wait || (self.may_extend_wait() && self.is_warming_up(broker))
         } else if image.has_online_replica(self.found.state, broker.id.0) {
-            // The broker is not active, but may be loading its logs.
-            is_starting
-                && (is_in_base_wait || (self.may_extend_wait() && !self.can_other_replica_lead()))
+            // The broker is not active, but may be loading its logs, or its host may be booting.
+            let is_worth_loading =
+                is_in_base_wait || (self.may_extend_wait() && !self.can_other_replica_lead());
+            (is_starting && is_worth_loading) || self.awaits_late_host(broker, is_starting)
         } else {
             // The broker has lost the replica's directory. But its new disk may be a copy, and so
             // have more messages than the new disk of the replica that Kafka would elect.
@@ -66,6 +75,33 @@ impl ReplicaAnswerDeadlines<'_> {
                 && (broker.is_active() || is_starting)
                 && image.is_blank(self.found, self.election.choice.broker)
         }
+    }
+
+    /// Whether the election waits for `broker` because its host may only be slower than that of
+    /// Kafka's choice. A broker that misses the election truncates its logs as soon as it starts.
+    fn awaits_late_host(&self, broker: &Broker, is_starting: bool) -> bool {
+        let Some(choice) = self.view.image.broker(NodeId(self.election.choice.broker)) else {
+            return false;
+        };
+
+        // A late host looks like a dead one, so this wait is limited to one minute.
+        let is_in_time = choice.is_active() && self.is_warming_up(choice) && self.may_extend_wait();
+        if !is_in_time || !self.follows_unclean_shutdown {
+            return false;
+        }
+
+        let topic_id = self.found.topic.id();
+        let lacks_permission = [broker, choice]
+            .into_iter()
+            .any(|replica| self.access.has_denied_topic(replica, topic_id));
+        !lacks_permission && (is_starting || self.have_failed_together(broker, choice))
+    }
+
+    /// Whether `broker` is still fenced from about the time at which `choice` was last fenced.
+    fn have_failed_together(&self, broker: &Broker, choice: &Broker) -> bool {
+        let fenced_at = |broker: &Broker| self.access.unfenced_period(broker.id).fenced_at.0;
+        let apart_ms = fenced_at(broker).abs_diff(fenced_at(choice));
+        broker.fenced && apart_ms <= COMMON_FAILURE_SESSIONS * self.view.settings.session_timeout_ms
     }
 
     /// The time at which the election will have waited for `count` times the log comparison
@@ -77,7 +113,7 @@ impl ReplicaAnswerDeadlines<'_> {
     }
 
     /// Whether the election may wait beyond the log comparison timeout for brokers that were just
-    /// unfenced, or still load their logs.
+    /// unfenced, still load their logs, or have yet to start.
     fn may_extend_wait(&self) -> bool {
         !self.election.is_requested
             && !self.allows_unclean

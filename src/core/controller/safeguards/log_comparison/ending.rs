@@ -1,17 +1,115 @@
-//! Documents how a log comparison has ended: in a metadata record, and in the controller's log.
+//! Ends a log comparison: elects its winner, and documents the result in a metadata record, in the
+//! controller's log and in the metrics.
 
-use super::verdict::{CandidateReplica, ElectionCandidates};
+use super::comparator::LogComparator;
+use super::verdict::{CandidateReplica, ComparisonVerdict, ElectionCandidates};
 use crate::controller::partitions::election::Claim;
+use crate::controller::safeguards::DecisionDraft;
+use crate::controller::safeguards::broker_access::BrokerLogQueries;
 use crate::image::FoundPartition;
 use crate::records::VersionedRecord;
 use crate::records::comparison::{Compared, Comparison, Doubt, Standing};
 use crate::records::rescue::{Candidate, Rescue};
+use crate::types::NodeId;
+use crate::types::holes::has_hole;
 use crate::types::proof::{Proof, prove};
+
+/// Counts the elections that have taken place after a log comparison, for the metrics.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ComparisonCounts {
+    pub compared: u64,
+    /// The elections whose winner was not the replica that Kafka would have elected.
+    pub overruled: u64,
+    /// The elections that took place although a replica had not answered.
+    pub incomplete: u64,
+}
+
+/// A log comparison that has found the leader of its partition.
+pub(super) struct ComparisonEnding<'a> {
+    found: FoundPartition<'a>,
+    claim: Claim,
+    candidates: ElectionCandidates<'a>,
+    leader: i32,
+    /// `None` if the leader is the replica that Kafka would elect.
+    proof: Option<Proof>,
+}
+
+impl<'a> ComparisonEnding<'a> {
+    /// `verdict` must elect one of the `candidates`.
+    pub(super) fn new(
+        found: FoundPartition<'a>,
+        claim: Claim,
+        candidates: ElectionCandidates<'a>,
+        verdict: &ComparisonVerdict,
+    ) -> Self {
+        let (leader, proof) = match *verdict {
+            ComparisonVerdict::ElectBetterReplica { broker, proof } => (broker, Some(proof)),
+            _ => (candidates.choice.broker, None),
+        };
+        Self {
+            found,
+            claim,
+            candidates,
+            leader,
+            proof,
+        }
+    }
+
+    /// Adds the record of the comparison and that of the election to `draft`, and counts them.
+    pub(super) fn elect(
+        self,
+        comparator: &LogComparator<'_>,
+        access: &mut BrokerLogQueries,
+        counts: &mut ComparisonCounts,
+        draft: &mut DecisionDraft<'_>,
+    ) {
+        let Self {
+            found,
+            claim,
+            candidates,
+            leader,
+            proof,
+        } = self;
+
+        let is_incomplete = candidates.all().any(|replica| replica.log.is_none());
+        counts.compared += 1;
+        counts.incomplete += u64::from(is_incomplete);
+        counts.overruled += u64::from(proof.is_some());
+        for replica in candidates.all() {
+            access.on_election_concluded(comparator.view, NodeId(replica.broker), found.key());
+        }
+
+        if let Some(leader_change) = comparator.election_record(found, leader) {
+            warn_of_holes(found, &candidates);
+            let evidence = report_comparison(found, &candidates, claim, leader, proof);
+            draft.extend([evidence, leader_change]);
+        }
+    }
+}
+
+/// Explains why a replica with a higher end offset was not elected.
+fn warn_of_holes(found: FoundPartition<'_>, candidates: &ElectionCandidates<'_>) {
+    let name = found.topic.name();
+    let index = found.index;
+    let choice = candidates.choice.broker;
+
+    for rival in &candidates.rivals {
+        if let Some((rival_log, choice_log)) = rival.log.zip(candidates.choice.log)
+            && has_hole(rival_log, choice_log) == Ok(true)
+        {
+            tracing::warn!(
+                "The log of broker {} for {name}-{index} has a hole: it ends after that of broker \
+                 {choice}, but lacks messages below that end",
+                rival.broker
+            );
+        }
+    }
+}
 
 /// Returns the metadata record that documents the log comparison, and precedes the election of
 /// `leader`. Logs a warning if messages may be lost, or if `leader` is not the replica that Kafka
 /// would elect; only in the latter case is there a `proof`.
-pub(super) fn report_comparison(
+fn report_comparison(
     found: FoundPartition<'_>,
     candidates: &ElectionCandidates<'_>,
     claim: Claim,

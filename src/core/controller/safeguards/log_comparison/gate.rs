@@ -38,6 +38,13 @@ impl BrokerHistory {
         self.refused_in_epoch.get(&broker.id) != Some(&broker.epoch)
             && query_listener(settings, broker).is_some()
     }
+
+    /// Whether the broker of `choice` may have had an unclean shutdown. With ELR, only such a
+    /// shutdown leaves a replica with nothing but the claim of the last leader.
+    pub(super) fn may_have_crashed(&self, choice: Choice) -> bool {
+        choice.claim == Claim::LastLeader
+            || self.suspect_shutdowns.contains_key(&NodeId(choice.broker))
+    }
 }
 
 /// A leader election that the controller has not written yet, because the replicas' logs must be

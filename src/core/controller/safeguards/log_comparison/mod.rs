@@ -10,19 +10,21 @@
 //! 2. `comparisons` keeps it as a `waiting_election`, and has `broker_access` query the replicas.
 //!    `deadlines` limits how long it waits for each of them.
 //! 3. `verdict` names the leader: Kafka's choice, unless a rival has a
-//!    [proof](crate::types::proof) that its log is better. Electing a rival is called a *rescue*.
+//!    [proof](crate::types::proof) that its log is better, and shows no hole. Electing a rival is
+//!    called a *rescue*.
 //! 4. `comparator` builds the record of the election, and `ending` a record of the evidence.
 //!
 //! An election is *on hold* if Kafka's choice is on a replaced disk (see `replaced_disks`). It then
 //! has no deadline. It takes place if the comparison shows the new disk to be a complete copy, or
 //! after the hold has ended.
 //!
-//! No record marks a waiting election, so a new active controller starts each wait anew.
+//! No record marks a waiting election, so a new active controller starts each wait anew. `claims`
+//! ends a wait before a change that would keep a successor from doing so.
 //!
 //! # Known limits
 //!
-//! * The proofs read offsets and epochs, not messages. Damage in the middle of a log stays
-//!   invisible.
+//! * The proofs read offsets and epochs, not messages. [Some holes](crate::types::holes) in a log
+//!   stay invisible, and so does corruption.
 //! * The controller's clock decides which messages have expired. In a tiered topic, none has.
 //! * kraftd trusts a broker that stopped cleanly and kept its directory id, even if it has lost
 //!   files.
@@ -32,6 +34,7 @@
 //! * Cancelling a reassignment of a topic that allows unclean elections can remove the replicas in
 //!   sync. That request compares no logs.
 
+mod claims;
 pub(super) mod comparator;
 mod comparisons;
 mod deadlines;
@@ -40,7 +43,7 @@ pub(super) mod gate;
 #[cfg(test)]
 mod tests;
 mod verdict;
-mod waiting_election;
+pub(super) mod waiting_election;
 
-pub use comparisons::ComparisonCounts;
 pub(super) use comparisons::{ElectionRecordWriter, LogComparisons};
+pub use ending::ComparisonCounts;

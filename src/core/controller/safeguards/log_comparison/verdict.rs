@@ -1,8 +1,9 @@
 //! Derives the result of one log comparison from what the replicas have answered so far.
 
 use crate::controller::partitions::election::Claim;
+use crate::types::holes::{compare_sizes, has_hole};
 use crate::types::log_end::{LogEnd, Question};
-use crate::types::proof::{Proof, prove};
+use crate::types::proof::{Open, Proof, prove};
 
 /// A replica on a registered broker, with what a deferred election knows of its log.
 #[derive(Clone, Copy, Debug)]
@@ -71,9 +72,27 @@ pub(super) struct ElectionCandidates<'a> {
     pub rivals: Vec<CandidateReplica<'a>>,
 }
 
-/// The sort key among several replicas with a provably better log: the greatest one leads.
-fn epoch_and_end_offset(log: &LogEnd) -> (Option<i32>, i64) {
-    (log.last_epoch(), log.end)
+impl ReplicaWithBetterLog<'_> {
+    /// Whether this replica leads rather than `other`, which has a proof too.
+    fn beats(self, other: Self) -> bool {
+        let by_epoch = self.log.last_epoch().cmp(&other.log.last_epoch());
+        let by_end = self.log.end.cmp(&other.log.end);
+
+        // A higher end offset can be that of an empty segment after a hole, so the bytes count.
+        let by_length = match compare_sizes(self.log, other.log) {
+            Some(by_size) => by_size.then(by_end.reverse()),
+            None => by_end,
+        };
+        by_epoch.then(by_length).is_gt()
+    }
+}
+
+/// What the answers so far show of one rival, compared with the replica that Kafka would elect.
+struct RivalAssessment<'a> {
+    /// Set if the rival could be elected now.
+    better: Option<ReplicaWithBetterLog<'a>>,
+    /// The replicas that must still answer, each with its question.
+    needed: [Option<(CandidateReplica<'a>, Option<Question>)>; 2],
 }
 
 impl<'a> ElectionCandidates<'a> {
@@ -109,63 +128,89 @@ impl<'a> ElectionCandidates<'a> {
     /// elect leads, unless another has a provably better log. `claim` is the reason for which Kafka
     /// would elect that replica.
     pub(super) fn verdict(&self, claim: Claim) -> ComparisonVerdict {
-        let is_unclean = claim == Claim::First;
-        let choice = &self.choice;
         let mut best: Option<ReplicaWithBetterLog<'_>> = None;
         let mut missing = None;
 
-        for rival in self
-            .rivals
-            .iter()
-            .filter(|rival| rival.can_lead || rival.is_awaited)
-        {
-            // Compare this replica's log with that of the replica that Kafka would elect, or find
-            // what the two must still answer.
-            let needed =
-                match rival.log.zip(choice.log) {
-                    None => [rival, choice]
-                        .map(|replica| replica.log.is_none().then_some((replica, None))),
-                    Some((rival_log, choice_log)) => match prove(rival_log, choice_log, is_unclean)
-                    {
-                        Err(open) => [(rival, open.rival), (choice, open.choice)].map(
-                            |(replica, question)| question.is_some().then_some((replica, question)),
-                        ),
-                        Ok(None) => continue,
-                        // This replica has the better log, but its broker has stopped since it
-                        // answered. It may return in time.
-                        Ok(Some(_)) if !rival.can_lead => [Some((rival, None)), None],
-                        Ok(Some(proof)) => {
-                            let beats = |best: ReplicaWithBetterLog<'_>| {
-                                epoch_and_end_offset(rival_log) > epoch_and_end_offset(best.log)
-                            };
-                            if best.is_none_or(beats) {
-                                best = Some(ReplicaWithBetterLog {
-                                    broker: rival.broker,
-                                    proof,
-                                    log: rival_log,
-                                });
-                            }
-                            continue;
-                        }
-                    },
-                };
+        for rival in &self.rivals {
+            if !rival.can_lead && !rival.is_awaited {
+                continue;
+            }
+            let RivalAssessment { better, needed } = self.assess(*rival, claim);
+            if let Some(better) = better
+                && best.is_none_or(|best| better.beats(best))
+            {
+                best = Some(better);
+            }
 
             // Waiting for this replica is useful only if all the answers that its comparison needs
             // can still arrive.
-            let needed = needed.into_iter().flatten();
+            let needed = needed.iter().flatten();
             if needed.clone().all(|(replica, _)| replica.is_awaited) {
-                let answers = needed.map(|(replica, question)| replica.missing_answer(question));
-                missing.get_or_insert_with(Vec::new).extend(answers);
+                for (replica, question) in needed {
+                    let answer = replica.missing_answer(*question);
+                    missing.get_or_insert_with(Vec::new).push(answer);
+                }
             }
         }
 
         match (best, missing) {
-            (None, _) if !choice.can_lead => ComparisonVerdict::StartOver,
+            (None, _) if !self.choice.can_lead => ComparisonVerdict::StartOver,
             (_, Some(missing)) => ComparisonVerdict::Wait(missing),
             (Some(ReplicaWithBetterLog { broker, proof, .. }), None) => {
                 ComparisonVerdict::ElectBetterReplica { broker, proof }
             }
             (None, None) => ComparisonVerdict::ElectKafkaChoice,
+        }
+    }
+
+    /// Compares the log of `rival` with that of the replica that Kafka would elect, or finds what
+    /// the two must still answer.
+    fn assess(&self, rival: CandidateReplica<'a>, claim: Claim) -> RivalAssessment<'a> {
+        let choice = self.choice;
+        let waiting_for = |needed| RivalAssessment {
+            better: None,
+            needed,
+        };
+        let answers_to = |open: Open| {
+            [(rival, open.rival), (choice, open.choice)]
+                .map(|(replica, question)| question.is_some().then_some((replica, question)))
+        };
+
+        let Some((rival_log, choice_log)) = rival.log.zip(choice.log) else {
+            let first_answers =
+                [rival, choice].map(|replica| replica.log.is_none().then_some((replica, None)));
+            return waiting_for(first_answers);
+        };
+        let proof = match prove(rival_log, choice_log, claim == Claim::First) {
+            Ok(Some(proof)) => proof,
+            Ok(None) => return waiting_for([None, None]),
+            Err(open) => return waiting_for(answers_to(open)),
+        };
+
+        // This replica has the better log, but its broker has stopped since it answered. It may
+        // return in time.
+        if !rival.can_lead {
+            return waiting_for([Some((rival, None)), None]);
+        }
+
+        // The search for a hole is only a veto. If its answers come too late, the proof stands.
+        let hole = has_hole(rival_log, choice_log);
+        let better = ReplicaWithBetterLog {
+            broker: rival.broker,
+            proof,
+            log: rival_log,
+        };
+        RivalAssessment {
+            better: (hole != Ok(true)).then_some(better),
+            needed: answers_to(hole.err().unwrap_or_default()),
+        }
+    }
+
+    /// Gives up all missing answers, so that [`Self::verdict`] no longer waits.
+    pub(super) fn stop_waiting(&mut self) {
+        self.choice.is_awaited = false;
+        for rival in &mut self.rivals {
+            rival.is_awaited = false;
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The state of one election that waits for its replicas to report on their logs.
 
 use crate::controller::partitions::election::Choice;
-use crate::image::Broker;
+use crate::image::{Broker, FoundPartition};
 use crate::types::log_end::LogEnd;
 use crate::types::{BrokerEpoch, Instant, NodeId};
 
@@ -58,4 +58,11 @@ impl WaitingElection {
             log,
         });
     }
+}
+
+/// The replica that Kafka would have elected by now, in a partition whose election still waits.
+#[derive(Clone, Copy)]
+pub(in crate::controller) struct PendingClaim<'a> {
+    pub partition: FoundPartition<'a>,
+    pub choice: Choice,
 }

@@ -1,11 +1,12 @@
 //! Reads the logs of one batch of partitions.
 //!
 //! Two ListOffsets give the start and the end of each log. For the partitions with questions, a few
-//! Fetch requests follow, which return no messages.
+//! Fetch requests follow, which return no messages. The search for a hole adds a ListOffsets and a
+//! DescribeLogDirs.
 
 use kraftd_core::types::cleanup::Cleanup;
 use kraftd_core::types::log_end::{
-    Details, EpochEnd, LogEnd, NoLogEnd, QueriedPartition, Questions,
+    Details, EpochEnd, LogEnd, NoLogEnd, QueriedPartition, Questions, SearchResult,
 };
 
 use super::identity::Identified;
@@ -73,6 +74,8 @@ pub(in crate::server) async fn read(
         return Ok(results);
     }
     let defaults = broker.defaults().await?;
+    read_searches(&mut broker.connection, &mut readings, defaults).await?;
+    read_sizes(&mut broker.connection, &mut readings, defaults).await?;
     // A broker reads no further request for a while after it has throttled one.
     read_retention(&mut broker.connection, &mut readings, defaults).await?;
     read_epochs(&mut broker.connection, &mut readings).await?;
@@ -98,15 +101,20 @@ struct Reading<'a> {
 impl<'a> Reading<'a> {
     /// `None` for a partition without questions.
     fn begin(at: usize, partition: &'a QueriedPartition, start: Listed, end: i64) -> Option<Self> {
+        let questions = partition.questions.as_deref()?;
+        let searches = questions.searches.iter();
         Some(Self {
             at,
             partition,
-            questions: partition.questions.as_deref()?,
+            questions,
             start: start.offset,
             end,
             progress: Search::begin(start, end, partition.leader_epoch),
             details: Details {
                 first_epoch: start.epoch.filter(|_| start.offset < end),
+                searches: searches
+                    .map(|search| (*search, SearchResult::Unknown))
+                    .collect(),
                 ..Details::default()
             },
         })
@@ -123,6 +131,13 @@ impl<'a> Reading<'a> {
                 older.nth(self.details.epoch_ends.len())
             }
         }
+    }
+
+    /// Whether the query has a search that can show a hole in this log. A compacted log lacks
+    /// messages by design, and a search in a tiered one can wait for the remote storage.
+    fn looks_for_holes(&self, defaults: Cleanup) -> bool {
+        !self.questions.searches.is_empty()
+            && self.questions.cleanup.or(defaults).keeps_all_locally()
     }
 
     fn step(&mut self, requested: i32, answer: Result<Option<Fetched>, NoLogEnd>) {
@@ -187,6 +202,67 @@ async fn read_epochs(
             reading.step(epoch, answer);
         }
     }
+}
+
+/// A request can name a partition only once, so each further search needs another request.
+async fn read_searches(
+    connection: &mut Connection,
+    readings: &mut [Reading<'_>],
+    defaults: Cleanup,
+) -> Result<(), PeerError> {
+    for round in 0.. {
+        let mut times = Vec::new();
+        let mut results = Vec::new();
+        for reading in readings.iter_mut() {
+            if reading.looks_for_holes(defaults)
+                && let Some((search, result)) = reading.details.searches.get_mut(round)
+            {
+                times.push((reading.partition, wire::timestamp_of(*search)));
+                results.push(result);
+            }
+        }
+        if times.is_empty() {
+            break;
+        }
+
+        let request = wire::list_by_time(&times);
+        let shape = &shapes::LIST_OFFSETS_RESPONSE;
+        let response = connection.call(apis::LIST_OFFSETS, &request, shape).await?;
+        let partitions = times.iter().map(|(partition, _)| *partition);
+        for (result, listed) in results.into_iter().zip(wire::listed(partitions, &response)) {
+            *result = wire::search_result(listed);
+        }
+    }
+    Ok(())
+}
+
+/// Reads only the sizes that can be compared between replicas. After any deletion, a size also
+/// counts the deleted part of the first segment.
+async fn read_sizes(
+    connection: &mut Connection,
+    readings: &mut [Reading<'_>],
+    defaults: Cleanup,
+) -> Result<(), PeerError> {
+    let is_comparable =
+        |reading: &&mut Reading<'_>| reading.start == 0 && reading.looks_for_holes(defaults);
+    let comparable = Vec::from_iter(readings.iter_mut().filter(is_comparable));
+    if comparable.is_empty() || !connection.supports(apis::DESCRIBE_DIRECTORIES) {
+        return Ok(());
+    }
+
+    let partitions = Vec::from_iter(comparable.iter().map(|reading| reading.partition));
+    let request = wire::describe_sizes(&partitions);
+    let shape = &shapes::DIRECTORIES_RESPONSE;
+    let response = connection
+        .call(apis::DESCRIBE_DIRECTORIES, &request, shape)
+        .await?;
+    for (reading, size) in comparable
+        .into_iter()
+        .zip(wire::sizes(&partitions, &response))
+    {
+        reading.details.size_bytes = size;
+    }
+    Ok(())
 }
 
 /// Without an answer, no message counts as expired.

@@ -6,7 +6,9 @@ use crate::tests::hex;
 use kafka_protocol::protocol::Decodable as _;
 use kraftd_core::types::PartitionId;
 use kraftd_core::types::cleanup::Cleanup;
-use kraftd_core::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Questions};
+use kraftd_core::types::log_end::{
+    LogEnds, NoLogEnd, QueriedPartition, QueryFailure, Questions, TimeSearch,
+};
 
 use super::*;
 use crate::config::HostPort;
@@ -67,6 +69,11 @@ fn recorded_partition(fields: &[&str]) -> QueriedPartition {
         questions: Some(Box::new(Questions {
             epochs: vec![0, 1],
             wants_first_retained: true,
+            searches: vec![
+                TimeSearch::Newest,
+                TimeSearch::FirstSince(1),
+                TimeSearch::FirstSince(i64::MAX),
+            ],
             cleanup: Cleanup::of_topic(|key| settings.get(key).copied()),
         })),
     }

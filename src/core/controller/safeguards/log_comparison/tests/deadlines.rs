@@ -11,7 +11,7 @@ use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::types::log_end::{LogAnswer, QueryFailure};
 use crate::types::{NodeId, NoteKind, Uuid};
 
-const FAILING: Brokers = |query| {
+pub(super) const FAILING: Brokers = |query| {
     let ends = Err(QueryFailure::Failed("no connection".into()));
     Some(LogAnswer { query, ends })
 };
@@ -45,7 +45,7 @@ impl World {
         self.now_ms / 1_000
     }
 
-    fn awaited(&mut self) -> Vec<i32> {
+    pub(super) fn awaited(&mut self) -> Vec<i32> {
         let notes = self.rule(|view, soft| soft.safeguards.notes(view, &soft.brokers));
         let awaited = notes
             .iter()
@@ -62,7 +62,7 @@ fn wait_ends_as_the_table_says() {
         (&[3], FAILING, MIN_ISR, "1", 60),
         (&[3], answering, UNCLEAN, "true", 5),
         (&[3], answering, COMPARE_MS, "7000", 7),
-        (&[3, 2], answering, MIN_ISR, "3", 5),
+        (&[3, 2], answering, MIN_ISR, "3", 60),
         (&[3, 2, 1], answering, MIN_ISR, "1", 0),
         (&[3, 2, 1], FAILING, MIN_ISR, "1", 60),
         (&[3, 2, 1], FAILING, UNCLEAN, "true", 5),
@@ -135,8 +135,10 @@ fn key_that_is_set_during_a_long_wait_counts_from_then() {
 #[test]
 fn rival_that_stops_after_its_answer_leaves_a_doubt() {
     let mut world = after_power_cut();
+    // Otherwise the election would wait for the rivals to return.
+    world.config(BROKER, "", UNCLEAN, "true");
     world.ready(&[1, 2, 3]);
-    world.elected_by(10, |query| {
+    world.elected_by(2, |query| {
         answering(query).filter(|answer| answer.query.broker != NodeId(3))
     });
     (1..=2).for_each(|id| world.change(id, |change| change.fenced = 1));

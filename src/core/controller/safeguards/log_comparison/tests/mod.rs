@@ -1,6 +1,8 @@
 //! Queries, refusals and requested elections. The model twins compare outcomes with Java's.
 
+mod claims;
 mod deadlines;
+mod late_hosts;
 mod steps;
 
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
@@ -14,7 +16,7 @@ use crate::keys::{BROKER, BROKER_CLIENT_LISTENER, COMPARE_MS};
 use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::records::{Record, RemoveTopicRecord};
 use crate::types::log_end::{
-    Details, LogAnswer, LogEnd, LogQuery, NoLogEnd, QueriedPartition, QueryFailure,
+    Details, LogAnswer, LogEnd, LogQuery, NoLogEnd, QueriedPartition, QueryFailure, SearchResult,
 };
 use crate::types::{BrokerEpoch, Instant, NoteKind, Ticket, Uuid};
 
@@ -25,14 +27,22 @@ fn each(query: LogQuery, end: Result<LogEnd, NoLogEnd>) -> Option<LogAnswer> {
     Some(LogAnswer { query, ends })
 }
 
+/// All messages have the same timestamp.
+const FIRST_MESSAGE: SearchResult = SearchResult::Found {
+    offset: 0,
+    timestamp: 0,
+};
+
 /// A higher id has a longer log.
 fn answering(query: LogQuery) -> Option<LogAnswer> {
     let log = |partition: &QueriedPartition| LogEnd {
         start: 0,
         end: 100 * i64::from(query.broker.0),
-        details: partition.questions.as_ref().map(|_| {
+        details: partition.questions.as_ref().map(|questions| {
+            let searches = questions.searches.iter();
             Box::new(Details {
                 last_epoch: Some(0),
+                searches: searches.map(|search| (*search, FIRST_MESSAGE)).collect(),
                 ..Details::default()
             })
         }),

@@ -134,7 +134,7 @@ fn event_during_the_wait_voids_the_answers_that_it_outdates() {
         ),
         ("rival is unregistered", |world| world.unregister(2), 1, 5),
         ("choice restarts", |world| world.broker(1, &[dir(1)]), 1, 5),
-        ("choice is unregistered", |world| world.unregister(1), 2, 7),
+        ("choice is unregistered", |world| world.unregister(1), 2, 2),
         ("new leader epoch", new_leader_epoch, 1, 7),
         ("failover", World::reset_soft, 1, 7),
     ];
@@ -181,6 +181,8 @@ fn verdict(
 ) -> Verdict {
     let details = Details {
         last_epoch: Some(0),
+        // So no search for a hole follows the proof.
+        may_be_compacted: true,
         ..Details::default()
     };
     let logs = Vec::from_iter(replicas.iter().map(|known| match *known {
