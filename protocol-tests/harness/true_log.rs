@@ -3,7 +3,9 @@
 //!
 //! `compat/brokers/log_ends/files.rs` compares the answers with those of Java brokers.
 
-use kraftd_core::types::log_end::{Details, EpochEnd, LogEnd, NoLogEnd, Questions};
+use kraftd_core::types::log_end::{
+    Details, EpochEnd, LogEnd, NoLogEnd, Questions, SearchResult, TimeSearch,
+};
 use kraftd_core::types::proof::Proof;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,6 +18,10 @@ pub(crate) struct Entry {
     /// The broker's list of epochs ignores it: compaction had removed it before this replica copied
     /// the log, or the file with that list was lost.
     pub is_unseen: bool,
+    /// It was in the unflushed end of a segment, and the next segment has survived.
+    pub is_missing: bool,
+    pub timestamp: i64,
+    pub bytes: i64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,6 +37,41 @@ pub(crate) struct TrueLog {
 impl TrueLog {
     fn kept(&self) -> impl DoubleEndedIterator<Item = (usize, &Entry)> + Clone {
         self.entries.iter().enumerate().skip(self.start)
+    }
+
+    /// The messages that a consumer could read.
+    fn stored(&self) -> impl Iterator<Item = (usize, &Entry)> + Clone {
+        self.kept().filter(|(_, entry)| !entry.is_missing)
+    }
+
+    fn first_since(&self, timestamp: i64) -> Option<(usize, &Entry)> {
+        self.stored()
+            .find(|(_, entry)| entry.timestamp >= timestamp)
+    }
+
+    fn newest(&self) -> Option<(usize, &Entry)> {
+        let highest = self.stored().map(|(_, entry)| entry.timestamp).max()?;
+        self.first_since(highest)
+    }
+
+    fn search(&self, search: TimeSearch) -> SearchResult {
+        let found = match search {
+            _ if self.is_compacted => return SearchResult::Unknown,
+            TimeSearch::Newest => self.newest(),
+            TimeSearch::FirstSince(timestamp) => self.first_since(timestamp),
+        };
+        found.map_or(SearchResult::NoMessage, |(offset, entry)| {
+            SearchResult::Found {
+                offset: offset as i64,
+                timestamp: entry.timestamp,
+            }
+        })
+    }
+
+    /// `None` unless it can be compared between replicas.
+    fn size_bytes(&self) -> Option<i64> {
+        let is_whole = self.start == 0 && !self.is_compacted;
+        is_whole.then(|| self.stored().map(|(_, entry)| entry.bytes).sum())
     }
 
     /// Kafka's answer to a Fetch with this last epoch; `None` for OFFSET_OUT_OF_RANGE.
@@ -73,6 +114,8 @@ impl TrueLog {
             .filter(|epoch| Some(**epoch) < last_epoch);
         let retained = self.kept().find(|(_, entry)| !entry.is_expired);
         let first_retained = retained.map_or(self.entries.len(), |(offset, _)| offset);
+        let searches = questions.searches.iter();
+        let has_search = !questions.searches.is_empty();
         Some(Details {
             first_epoch: self.kept().next().and_then(seen),
             last_epoch,
@@ -84,6 +127,10 @@ impl TrueLog {
             first_retained: questions
                 .wants_first_retained
                 .then_some(first_retained as i64),
+            searches: searches
+                .map(|search| (*search, self.search(*search)))
+                .collect(),
+            size_bytes: if has_search { self.size_bytes() } else { None },
         })
     }
 
@@ -93,7 +140,33 @@ impl TrueLog {
         pairs.take_while(|(one, other)| one.id == other.id).count()
     }
 
-    /// Whether this log may replace `choice` with the proof.
+    /// The offsets of the messages that `choice` has, and that are in a hole of this log.
+    pub(crate) fn lacks_of(&self, choice: &Self) -> Vec<usize> {
+        let shared = self.start..self.shared(choice);
+        let offsets = choice.stored().map(|(offset, _)| offset);
+        let lacking =
+            offsets.filter(|offset| shared.contains(offset) && self.entries[*offset].is_missing);
+        lacking.collect()
+    }
+
+    /// Whether a hole has cost this log a message of `choice`, and is none of those that
+    /// `docs/protection-rules.md` lists as invisible.
+    pub(crate) fn has_visible_hole(&self, choice: &Self) -> bool {
+        let lacking = self.lacks_of(choice);
+        let is_prefix = self.shared(choice) == choice.entries.len();
+        if lacking.is_empty() || !is_prefix || self.is_compacted || choice.is_compacted {
+            return false;
+        }
+
+        let lacks_newest = choice.newest().is_some_and(|(offset, newest)| {
+            let substitute = self.first_since(newest.timestamp);
+            lacking.contains(&offset) && substitute.is_none_or(|(other, _)| other > offset)
+        });
+        let sizes = self.size_bytes().zip(choice.size_bytes());
+        lacks_newest || sizes.is_some_and(|(own, other)| own < other)
+    }
+
+    /// Whether the offsets of this log let it replace `choice` with the proof.
     pub(crate) fn replaces(&self, choice: &Self, proof: Proof) -> bool {
         let shared = self.shared(choice);
         let revives = |(offset, entry): (usize, &Entry)| offset < choice.start && !entry.is_expired;

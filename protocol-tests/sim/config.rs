@@ -296,6 +296,12 @@ impl Config {
             self.snapshots.bytes_between = 6_000;
             self.snapshots.retention.bytes_max = Some(0);
         }
+        if edge == Edge::UnawareVoter {
+            (self.voters, self.observers, self.listed) = (2, 1, 3);
+            self.setups = vec![self.setups[0]; 3];
+            self.kraft_version = 1;
+            self.unknown_name = false;
+        }
         if let Edge::Interrupted(scene) = edge {
             self.prepare_interruptions(scene);
         }

@@ -1,17 +1,19 @@
-//! The scripts of `world/edges.rs`, `world/comparisons.rs`, `world/interruptions.rs` and
-//! `world/ward.rs`.
+//! The scripts of `world/edges.rs`, `world/comparisons.rs`, `world/interruptions.rs`,
+//! `world/power_cuts.rs` and `world/ward.rs`.
 
 /// Earlier seeds have no sick brokers, and `kraftd.sick.broker.action=off`.
 pub(crate) const FIRST_AILING_SEED: u64 = 2_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Edge {
-    // The first five are not in `ALL`, so that the other scripts keep their numbers.
+    // The first seven are not in `ALL`, so that the other scripts keep their numbers.
     SecondProcess,
     LargeDeletion,
     OptOut,
     PastRuns,
     Interrupted(Interrupted),
+    WholePowerCut,
+    UnawareVoter,
     RepeatedRegistration,
     DoubtedSnapshot,
     FarHungLeader,
@@ -72,6 +74,7 @@ pub(crate) enum Ward {
     HungFiles,
     Unreachable,
     FalseAlarms,
+    FailedLinkTest,
     /// Random ailments, and so few other faults that the controller reaches verdicts.
     Mixed,
 }
@@ -101,6 +104,19 @@ pub(crate) enum Comparison {
 }
 
 impl Edge {
+    /// These scripts play an outage from its start to its end.
+    pub(crate) const OUTAGES: [Self; 3] = [
+        Self::WholePowerCut,
+        Self::UnawareVoter,
+        Self::Ward(Ward::FailedLinkTest),
+    ];
+
+    /// Any thousand seeds run each of [`Self::OUTAGES`] once.
+    pub(crate) fn outage_of_seed(seed: u64) -> Option<Self> {
+        let index = (seed % 1_000).checked_sub(731)?;
+        Self::OUTAGES.get(index as usize).copied()
+    }
+
     pub(crate) const ALL: [Self; 19] = [
         Self::RepeatedRegistration,
         Self::DoubtedSnapshot,
@@ -131,6 +147,10 @@ impl Edge {
             Self::OptOut => "the key for Java's elections ends no hold and no wait",
             Self::PastRuns => "earlier restarts and failed queries cost an election no message",
             Self::Interrupted(scene) => scene.name(),
+            Self::WholePowerCut => "late hosts, holes and changes during the wait cost no message",
+            Self::UnawareVoter => {
+                "a voter that has missed its addition helps to replace the leader"
+            }
             Self::DoubtedSnapshot => "a voter that doubts its snapshot keeps its vote",
             Self::FarHungLeader => "a leader with a hung disk and a long link hands over",
             Self::AfterUncleanElection => "the ELR protects again after an unclean election",
@@ -153,6 +173,7 @@ impl Edge {
                 Ward::HungFiles => "a broker with hung data files is fenced until it is well",
                 Ward::Unreachable => "an unreachable broker leads at most one partition",
                 Ward::FalseAlarms => "no broker is listed where an election cannot help",
+                Ward::FailedLinkTest => "a failed test of a link only delays a failover",
                 Ward::Mixed => "brokers fall sick among other faults",
             },
         }
@@ -169,6 +190,7 @@ impl Edge {
                 | Self::LargeDeletion
                 | Self::OptOut
                 | Self::PastRuns
+                | Self::WholePowerCut
                 | Self::AfterUncleanElection
                 | Self::Comparison(_)
                 | Self::Ward(_)

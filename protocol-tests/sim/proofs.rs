@@ -2,15 +2,18 @@
 //! log that compaction or retention has made look like a prefix; here it takes a moment.
 
 use kraftd_core::types::SplitMix;
+use kraftd_core::types::damage::damage;
+use kraftd_core::types::holes::has_hole;
 use kraftd_core::types::log_end::LogEnd;
 use kraftd_core::types::log_end::Questions;
-use kraftd_core::types::proof::{Open, Proof, damage, prove};
+use kraftd_core::types::proof::{Open, Proof, prove};
 
 use crate::brokers::replica::{Message, Replica};
 use crate::laws::{Counts, overrulings_proven};
 use crate::shared::true_log::TrueLog;
 
 const HISTORIES: usize = 3_000;
+const VETOED: &str = "hole vetoes a proof";
 
 /// Leaders follow each other in any order, as with unclean elections.
 fn history(rng: &mut SplitMix) -> [TrueLog; 3] {
@@ -51,6 +54,13 @@ fn history(rng: &mut SplitMix) -> [TrueLog; 3] {
             }
         }
     }
+    for replica in &mut replicas {
+        if rng.below(4) == 0 {
+            let end = rng.below(replica.log.len() as u64 + 1);
+            let start = rng.below(end + 1);
+            replica.wear.missing.extend(start as usize..end as usize);
+        }
+    }
     replicas.map(|replica| TrueLog {
         is_compacted,
         ..replica.truth()
@@ -85,12 +95,23 @@ pub(crate) fn check(rng: &mut SplitMix, counts: &mut Counts) {
         for (rival, choice) in [(0, 1), (1, 0), (0, 2), (2, 0), (1, 2), (2, 1)] {
             let (rival, choice) = (&logs[rival], &logs[choice]);
             for is_unclean in [false, true] {
-                match settle([rival, choice], |one, other| prove(one, other, is_unclean)) {
-                    Some(Some(proof)) => {
+                let proof_and_veto = |one: &LogEnd, other: &LogEnd| {
+                    let proof = prove(one, other, is_unclean)?;
+                    Ok((proof, proof.is_some() && has_hole(one, other)?))
+                };
+                match settle([rival, choice], proof_and_veto) {
+                    Some((_, true)) => {
+                        law!(
+                            overrulings_proven::has_any_hole(rival),
+                            "{rival:?} is intact, but vetoed for {choice:?}"
+                        );
+                        *counts.entry(VETOED).or_default() += 1;
+                    }
+                    Some((Some(proof), false)) => {
                         let event = overrulings_proven::holds((rival, choice), proof, is_unclean);
                         *counts.entry(event).or_default() += 1;
                     }
-                    Some(None) => overrulings_proven::is_no_better(rival, choice),
+                    Some((None, false)) => overrulings_proven::is_no_better(rival, choice),
                     None => {}
                 }
             }

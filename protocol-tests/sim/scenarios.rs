@@ -239,6 +239,7 @@ impl Scenario {
             .or(proofs)
             .or(second)
             .or_else(|| interrupted.map(Self::Edge))
+            .or_else(|| Edge::outage_of_seed(seed).map(Self::Edge))
             .or(ward)
     }
 
@@ -258,6 +259,7 @@ impl Scenario {
             .chain([Self::TwoRuns, Self::Edge(Edge::SecondProcess)])
             .chain([Edge::LargeDeletion, Edge::OptOut, Edge::PastRuns].map(Self::Edge))
             .chain(Interrupted::ALL.map(Edge::Interrupted).map(Self::Edge))
+            .chain(Edge::OUTAGES.map(Self::Edge))
     }
 
     /// The scenarios that a seed can select. Those of failover limit usual times, not all.

@@ -287,6 +287,10 @@ impl Replica {
             id: message.producer_id,
             is_expired: offset < wear.expired,
             is_unseen: wear.unseen.contains(&offset),
+            is_missing: wear.missing.contains(&offset),
+            // The clocks of producers differ, so timestamps repeat and go back.
+            timestamp: offset as i64 + message.producer_id.rem_euclid(4),
+            bytes: 70 + message.producer_id.rem_euclid(3),
         });
         let watermark = self.high_watermark.min(self.log.len());
         TrueLog {

@@ -13,6 +13,8 @@ pub(crate) struct Wear {
     pub is_compacted: bool,
     /// See [`crate::shared::true_log::Entry::is_unseen`].
     pub unseen: BTreeSet<usize>,
+    /// The offsets that a crash has lost, although it kept later ones.
+    pub missing: BTreeSet<usize>,
     /// After a crash: the stored high watermark.
     pub checkpoint: Option<usize>,
 }
@@ -21,6 +23,7 @@ impl Wear {
     /// The replica has copied the leader's log from `offset` on.
     pub(super) fn follow(&mut self, leader: &Self, offset: usize) {
         self.unseen.extend(offset..leader.cleaned);
+        self.missing.extend(leader.missing.range(offset..));
         self.start = self.start.max(leader.start);
         self.expired = self.expired.max(leader.expired);
         self.cleaned = self.cleaned.max(leader.cleaned);
@@ -30,6 +33,7 @@ impl Wear {
 
     pub(super) fn truncate(&mut self, end: usize) {
         self.unseen.split_off(&end);
+        self.missing.split_off(&end);
         (self.start, self.cleaned) = (self.start.min(end), self.cleaned.min(end));
         self.expired = self.expired.min(end);
         self.checkpoint = self.checkpoint.map(|stored| stored.min(end));

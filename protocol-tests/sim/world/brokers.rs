@@ -147,7 +147,11 @@ impl World {
             return;
         };
         let ids = &mut session.producer_ids;
-        let may_write = !ids.clone().is_empty() && !waits && broker.health.can_append();
+        let is_busy = self
+            .ailments
+            .only_busy_leader
+            .is_none_or(|id| id == broker.id);
+        let may_write = !ids.clone().is_empty() && !waits && is_busy && broker.health.can_append();
         if may_write && Chance(500).hits(rng) && replica.produce(ids.start) {
             ids.start += 1;
         }

@@ -55,7 +55,7 @@ impl World {
         ((topic.id(), index.0), partition)
     }
 
-    fn replica(&mut self, at: usize) -> &mut Replica {
+    pub(super) fn replica(&mut self, at: usize) -> &mut Replica {
         self.brokers[at]
             .replicas
             .values_mut()
@@ -119,7 +119,7 @@ impl World {
             .tail_lost(key, broker.id, broker.life, &broker.replicas[&key].log);
     }
 
-    fn until_answered(&mut self, at: usize) {
+    pub(super) fn until_answered(&mut self, at: usize) {
         let (key, epoch) = (self.partition().0, self.partition().1.leader_epoch());
         self.until_cluster("an answer", |it| {
             it.laws.messages.has_answered(key, epoch, it.brokers[at].id)

@@ -20,7 +20,12 @@ impl World {
         let history = &mut self.laws.voter_sets;
         self.watches[at].take_if(|it| it.witness.life != process.life);
         let watch = self.watches[at].get_or_insert_with(|| Watch {
-            witness: Witness::new(process.life, &host.disk, history),
+            witness: Witness::new(
+                process.life,
+                &host.disk,
+                history,
+                host.setup.timers.fetch_ms,
+            ),
             ledger: None,
             cause: None,
         });

@@ -28,6 +28,8 @@ impl World {
             Edge::LargeDeletion => self.fail_over_in_a_deletion(),
             Edge::OptOut => self.opt_out_while_offline(),
             Edge::PastRuns => self.elect_after_random_histories(),
+            Edge::WholePowerCut => self.play_whole_power_cuts(),
+            Edge::UnawareVoter => self.lose_the_leader_of_a_new_voter(),
             Edge::DoubtedSnapshot => self.crash_with_a_doubted_snapshot(),
             Edge::FarHungLeader => self.hang_a_far_leader(),
             Edge::AfterUncleanElection => self.crash_after_unclean_elections(),
@@ -44,7 +46,7 @@ impl World {
         self.reach(event, |it| it.counts.contains_key(event));
     }
 
-    fn until_partition(&mut self, what: &str, holds: impl Fn(Partition<'_>) -> bool) {
+    pub(super) fn until_partition(&mut self, what: &str, holds: impl Fn(Partition<'_>) -> bool) {
         self.until_cluster(what, |world| {
             admin::partitions(world.laws.images.newest()).any(|it| holds(it.state))
         });
@@ -122,6 +124,32 @@ impl World {
         self.hosts[voter].disk.memory.stop_after_rename(0, 2);
         self.until_counted(writes_survive::EXCUSED);
         self.hosts[leader].setup.wall_error_ms = 0;
+    }
+
+    /// The observer and the other voter are a majority of the new voters, but only the latter has
+    /// fetched the record that says so. The leader's host dies without closing a connection.
+    fn lose_the_leader_of_a_new_voter(&mut self) {
+        let leader = self.leader_now();
+        let (follower, added) = (1 - leader, 2);
+        let knows_addition = |world: &Self, at: usize| world.hosts[at].voters.len() == 3;
+
+        // The leader adds only an observer that has caught up.
+        let has_added = (0..50).any(|_| {
+            self.change_voter(leader, added);
+            self.run_until(self.now + 200, |world| knows_addition(world, leader))
+        });
+        self.cuts[leader][added] = true;
+        self.reach("the addition at the follower", |world| {
+            knows_addition(world, follower)
+        });
+        self.isolate(leader);
+        law!(has_added, "not reached: the addition of a voter");
+        if !knows_addition(self, added) {
+            self.count("voter unaware of its addition");
+        }
+
+        self.until_leader("a leader of the new voters", Some(leader));
+        self.clear_cuts();
     }
 
     fn hang_a_far_leader(&mut self) {

@@ -8,6 +8,7 @@ use super::World;
 use crate::brokers::broker::Stage;
 use crate::brokers::replica::incarnation;
 use crate::clients::admin;
+use crate::laws::controller::late_hosts;
 use crate::laws::controller::logs_compared::EXCUSED_BY_COLD;
 use crate::laws::liveness;
 
@@ -130,12 +131,15 @@ impl World {
     /// The conditions are slow, so it checks them only now and then.
     pub(super) fn until_cluster(&mut self, what: &str, is_done: impl Fn(&Self) -> bool) {
         let mut deadline = self.now + HEALING_MS;
-        let cold_waits = |world: &Self| world.counts.get(EXCUSED_BY_COLD).copied();
+        let cold_waits = |world: &Self| {
+            [EXCUSED_BY_COLD, late_hosts::EXCUSED].map(|event| world.counts.get(event).copied())
+        };
         while self.now < deadline && !is_done(self) {
             let before = cold_waits(self);
             self.wait(50);
             // A replica without the epochs of its log never completes its answer, so an election
-            // waits for the whole minute of its cold broker. `logs_compared` limits that wait.
+            // waits for the whole minute of its cold broker. So does a host that stays down.
+            // `logs_compared` limits these waits.
             if cold_waits(self) != before && deadline < self.now + ELECTION_MS {
                 deadline = self.now + ELECTION_MS;
                 self.count("excused a late election after the start of a broker");

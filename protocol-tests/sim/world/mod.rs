@@ -37,6 +37,7 @@ mod own_draws;
 mod paper;
 mod past_runs;
 mod ports;
+mod power_cuts;
 mod process;
 mod queries;
 mod recovery;
@@ -170,8 +171,9 @@ impl World {
         let script = script.or_else(|| Scenario::of_seed(seed));
         let mut root = SplitMix::new(seed);
         let mut config = Config::draw(&mut root, script);
-        if let Some(Scenario::Edge(Edge::Comparison(_) | Edge::LoadingBrokers | Edge::PastRuns)) =
-            script
+        if let Some(Scenario::Edge(
+            Edge::Comparison(_) | Edge::LoadingBrokers | Edge::PastRuns | Edge::WholePowerCut,
+        )) = script
         {
             config.cluster.has_elr = seed % 2 == 1;
         }

@@ -98,7 +98,9 @@ impl Queries {
                 Kind::Script(Scenario::Edge(
                     Edge::Comparison(_) | Edge::Interrupted(Interrupted::Comparison) | Edge::OptOut,
                 )) => 8_000,
-                Kind::Script(Scenario::Edge(Edge::LoadingBrokers | Edge::PastRuns)) => 500,
+                Kind::Script(Scenario::Edge(
+                    Edge::LoadingBrokers | Edge::PastRuns | Edge::WholePowerCut,
+                )) => 500,
                 Kind::Script(Scenario::Edge(Edge::AfterUncleanElection)) => 0,
                 _ if config.is_ward => pick(&mut rng, &[0, 1_000, 1_000]),
                 _ => pick(&mut rng, &[0, 300, 1_000, 2_500, 5_000]),
@@ -108,7 +110,7 @@ impl Queries {
                     Edge::Comparison(_) | Edge::Interrupted(Interrupted::Comparison),
                 )) => true,
                 Kind::Script(Scenario::Edge(
-                    Edge::LoadingBrokers | Edge::PastRuns | Edge::OptOut,
+                    Edge::LoadingBrokers | Edge::PastRuns | Edge::OptOut | Edge::WholePowerCut,
                 )) => false,
                 _ => seed.is_multiple_of(5),
             },
@@ -157,6 +159,8 @@ pub(super) struct Ailments {
     pub lag: Lag,
     /// Like Java's, the producers have one open request at each broker.
     pub do_producers_wait: bool,
+    /// If set, only the partitions that this broker leads get writes.
+    pub only_busy_leader: Option<i32>,
     /// Some AlterPartition requests take seconds.
     pub has_stuck_requests: bool,
     /// For so long after a symptom, the controller may still act on it.
@@ -201,6 +205,7 @@ impl Ailments {
                 needs_gap: is_ward,
             },
             do_producers_wait: is_ward && Chance(500).hits(&mut rng),
+            only_busy_leader: None,
             has_stuck_requests,
             evidence_ms: 2 * settings.session_timeout_ms + 3_000 * u64::from(has_stuck_requests),
             rng,

@@ -73,7 +73,7 @@ impl World {
         }
     }
 
-    fn until_any_leader(&mut self) {
+    pub(super) fn until_any_leader(&mut self) {
         self.until_cluster("a leader", |world| world.partition().1.leader() >= 0);
     }
 

@@ -11,6 +11,17 @@ use crate::edges::Ward;
 use crate::laws::only_sick_listed::{LISTED, listed};
 use crate::shared::requests::SPARED;
 
+/// What shows that the followers' network works, after a test of it has failed.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum NewEvidence {
+    /// The tested follower rejoins its ISR after all.
+    Return,
+    /// It never does, but the other follower replicates new messages.
+    Replication,
+    /// Neither happens, and only a test of the other follower can pass.
+    NextTest,
+}
+
 impl World {
     pub(super) fn ward(&mut self, scene: Ward) {
         let mut request = admin::create_on_all(&format!("{SPARED}1"), 3);
@@ -25,6 +36,7 @@ impl World {
             Ward::HungFiles => self.hang_first_broker(Ailment::HungFiles),
             Ward::Unreachable => self.cut_first_broker_off(),
             Ward::FalseAlarms => self.raise_false_alarms(),
+            Ward::FailedLinkTest => self.fail_link_tests(),
             Ward::Mixed => unreachable!("a run with random faults"),
         }
     }
@@ -80,6 +92,74 @@ impl World {
                 count <= 1 && all == [FIRST],
                 "it leads {count}; {all:?} is listed"
             );
+        }
+    }
+
+    /// All links fail, and only the first broker has anything to replicate. So the controller tests
+    /// a link between the others, and that test fails. Returns the follower and the leader of it.
+    fn fail_a_link_test(&mut self) -> (usize, i32) {
+        let session_ms = self.settings.session_timeout_ms;
+        self.ailments.only_busy_leader = Some(FIRST);
+        self.wait(2 * session_ms);
+        (0..3).for_each(|at| self.afflict(at, Ailment::Unreachable, u64::MAX));
+        let mut replicas = self.brokers[0].replicas.values_mut();
+        law!(replicas.any(|it| it.produce(-1)), "it leads nothing");
+
+        let tested = |world: &Self| {
+            let mut partitions = admin::partitions(world.laws.images.newest());
+            let shrunk = partitions
+                .find(|found| found.state.leader() != FIRST && found.state.isr().len() < 3)?;
+            let follower = (1..3).find(|at| !shrunk.state.isr().contains(&world.brokers[*at].id));
+            follower.zip(Some(shrunk.state.leader()))
+        };
+        self.until_cluster("the test of a link", |world| tested(world).is_some());
+        self.wait(session_ms);
+        tested(self).expect("no link works")
+    }
+
+    /// The failover may find no candidate in an ISR that has shrunk meanwhile, so the law is that
+    /// the broker is listed.
+    fn fail_link_tests(&mut self) {
+        let session_ms = self.settings.session_timeout_ms;
+        let is_listed = |world: &Self| listed(world.laws.images.newest()) == [FIRST];
+        let has_queries = self.settings.compare_ms > 0;
+
+        for evidence in [
+            NewEvidence::Return,
+            NewEvidence::Replication,
+            NewEvidence::NextTest,
+        ] {
+            let (follower, leader) = self.fail_a_link_test();
+            law!(!is_listed(self), "a failover although no link works");
+            (1..3).for_each(|at| self.cure_broker(at));
+
+            if evidence != NewEvidence::Return {
+                self.afflict(follower, Ailment::LostLink(leader), u64::MAX);
+            }
+            if evidence == NewEvidence::Replication {
+                self.ailments.only_busy_leader = Some(self.brokers[follower].id);
+            }
+            let needs_test = evidence == NewEvidence::NextTest
+                || (evidence == NewEvidence::Replication && !has_queries);
+            let backoff_ms = if needs_test {
+                self.ailments.lag.ms + session_ms
+            } else {
+                0
+            };
+            let limit_ms = backoff_ms + session_ms + 500;
+            law!(
+                self.run_until(self.now + limit_ms, is_listed),
+                "no failover within {limit_ms} ms, with {evidence:?}"
+            );
+            self.count("failover after a failed test of a link");
+
+            self.ailments.only_busy_leader = None;
+            self.cure_ward();
+            self.until_none_listed();
+            self.administer(2, admin::elect(false));
+            self.until_cluster("the return of its leaders", |world| {
+                world.led_by_first() > 0
+            });
         }
     }
 

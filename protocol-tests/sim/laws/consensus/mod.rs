@@ -48,7 +48,7 @@ pub(crate) struct Witness {
 
 impl Witness {
     /// Before the first input of a process.
-    pub(crate) fn new(life: u64, disk: &Disk, history: &History) -> Self {
+    pub(crate) fn new(life: u64, disk: &Disk, history: &History, fetch_timeout_ms: u64) -> Self {
         Self {
             life,
             facts: Facts {
@@ -61,7 +61,7 @@ impl Witness {
             },
             calls: BTreeMap::new(),
             laws: [
-                Box::<votes_granted::Votes>::default(),
+                Box::new(votes_granted::Votes::new(fetch_timeout_ms)),
                 Box::<elections_won::Elections>::default(),
                 Box::<epochs_followed::Epochs>::default(),
                 Box::<commits_acknowledged::Commits>::default(),

@@ -7,8 +7,8 @@
 //!   changes no vote.
 //!
 //! What may be granted must be granted, except by a voter that recovers. A follower that has heard
-//! from its leader, but not just now, may answer a pre-vote either way. So may a voter just after
-//! the slow write of its vote for another candidate.
+//! from its leader, but not just now, may answer a pre-vote either way, but only for one fetch
+//! timeout. So may a voter just after the slow write of its vote for another candidate.
 
 use std::collections::BTreeMap;
 
@@ -30,6 +30,9 @@ type Verdict = (RaftError, Option<bool>, &'static str);
 
 #[derive(Default)]
 pub(super) struct Votes {
+    fetch_timeout_ms: u64,
+    /// When it has last handled a whole response to a Fetch or FetchSnapshot.
+    responded_at: u64,
     /// Each with the log end at the arrival.
     due: BTreeMap<Ticket, (Verdict, Offset)>,
     /// The newest log with which each candidate of an epoch has requested a vote.
@@ -47,6 +50,13 @@ pub(super) struct Votes {
 }
 
 impl Votes {
+    pub(super) fn new(fetch_timeout_ms: u64) -> Self {
+        Self {
+            fetch_timeout_ms,
+            ..Self::default()
+        }
+    }
+
     fn verdict(&self, node: &Node<'_>, vote: &VoteRequest) -> Verdict {
         let (raft, own_log) = (node.raft, node.disk.view.position());
         let error = |code, why| (RaftError::Partition(code), Some(false), why);
@@ -75,6 +85,7 @@ impl Votes {
         let is_served = self.served.is_some_and(|(epoch, at)| {
             epoch == vote.epoch && node.now - at < RECENT_MS && self.ended != Some(epoch)
         });
+        let is_abandoned = node.now - self.responded_at >= self.fetch_timeout_ms;
         let awaits_winner = raft.leader().is_none()
             && self
                 .saved_late
@@ -85,6 +96,7 @@ impl Votes {
             (true, _) if is_current && raft.is_leader() => (Some(false), "no pre-vote of a leader"),
             (true, _) if raft.loss().is_some() => (None, "vote of a recovering voter"),
             (true, _) if follows && is_served => (Some(false), "no pre-vote beside a leader"),
+            (true, _) if follows && is_abandoned => (Some(true), "pre-vote beside a silent leader"),
             (true, _) if follows && self.fetched_in == Some(vote.epoch) => {
                 (None, "pre-vote of a follower")
             }
@@ -110,6 +122,10 @@ impl Votes {
 
 impl Law for Votes {
     fn event(&mut self, node: &mut Node<'_>, event: &Event) {
+        // Responses wait while the election state is written.
+        if matches!(event, Event::Disk(Completion::QuorumStateSaved(_))) {
+            self.responded_at = node.now;
+        }
         match event {
             Event::PeerLost { .. } => self.served = None,
             Event::Disk(Completion::QuorumStateSaved(_))
@@ -146,10 +162,12 @@ impl Law for Votes {
     fn answered(&mut self, node: &mut Node<'_>, sent: &Sent, result: Result<&Response, CallFault>) {
         match result {
             Ok(Response::Fetch(it)) if it.error == RaftError::None => {
+                self.responded_at = node.now;
                 self.fetched_in = self.fetched_in.max(Some(it.hint.epoch));
                 self.has_response = node.is_ready() && matches!(sent.0, PeerName::Node(_));
             }
             Ok(Response::FetchSnapshot(it)) => {
+                self.responded_at = node.now;
                 self.fetched_in = self.fetched_in.max(Some(it.hint.epoch));
             }
             _ => self.served = None,

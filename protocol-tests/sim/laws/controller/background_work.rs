@@ -39,11 +39,6 @@ fn is_expired(it: &Decision<'_>, soft: &Soft, id: i32) -> bool {
             .is_some_and(|(it, crash)| it.epoch.0 == crash.0)
 }
 
-fn is_unregistering(soft: &Soft, id: i32) -> bool {
-    let mut works = soft.works.values();
-    works.any(|it| matches!(&it.1, Request::UnregisterBroker(it) if it.broker_id.0 == id))
-}
-
 fn check_change(
     it: &mut Decision<'_>,
     (soft, alibis): (&mut Soft, &Alibis),
@@ -56,7 +51,7 @@ fn check_change(
         let failed = soft.failed.get(id).zip(old.directory(*id));
         is_expired(it, soft, *id)
             || soft.leaving.contains(id)
-            || is_unregistering(soft, *id)
+            || soft.is_unregistering(*id)
             || failed.is_some_and(|(failed, directory)| failed.contains(&directory))
             || model::broker(it.before, *id).is_some_and(|it| it.in_controlled_shutdown)
     };
@@ -148,7 +143,7 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, alibis: &Alibis) {
                 matches!(work, Request::BrokerRegistration(request)
                     if is_record_of(it, soft, (*version, request), record))
             }),
-            Record::UnregisterBroker(record) => is_unregistering(soft, record.broker_id),
+            Record::UnregisterBroker(record) => soft.is_unregistering(record.broker_id),
             Record::RemoveDelegationToken(record) => {
                 it.count("expired token removed");
                 let token = it.before.tokens().get(&record.token_id);

@@ -1,4 +1,5 @@
-//! Which brokers are cold, and which ones are known as unreachable, from a controller's inputs.
+//! Which brokers are cold, have failed together, or are known as unreachable, from a controller's
+//! inputs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +16,8 @@ pub(super) const UNREACHABLE_MS: u64 = 20_000;
 pub(super) struct Runs {
     /// The unfencings of each broker. A controller that inherits a wait assumes one at its start.
     starts: BTreeMap<i32, Vec<u64>>,
+    /// The last fencing of each broker. One before the controller's start counts as at that start.
+    fencings: BTreeMap<i32, u64>,
     /// For each broker and epoch that has never answered, the first failure.
     failures: BTreeMap<(i32, i64), u64>,
     answers: BTreeSet<(i32, i64)>,
@@ -29,6 +32,15 @@ impl Runs {
 
     pub(super) fn unfenced(&mut self, id: i32, now: u64) {
         self.starts.entry(id).or_default().push(now);
+    }
+
+    pub(super) fn fenced(&mut self, id: i32, now: u64) {
+        self.fencings.insert(id, now);
+    }
+
+    pub(super) fn have_failed_together(&self, one: i32, other: i32, session_ms: u64) -> bool {
+        let times = self.fencings.get(&one).zip(self.fencings.get(&other));
+        times.is_some_and(|(one, other)| one.abs_diff(*other) <= 2 * session_ms)
     }
 
     pub(super) fn failed(&mut self, id: i32, epoch: i64, now: u64) {
@@ -47,6 +59,11 @@ impl Runs {
         for broker in after.brokers().values().filter(|broker| !broker.fenced) {
             if before.broker(broker.id).is_some_and(|old| old.fenced) {
                 self.unfenced(broker.id.0, now);
+            }
+        }
+        for broker in after.brokers().values().filter(|broker| broker.fenced) {
+            if before.broker(broker.id).is_none_or(|old| !old.fenced) {
+                self.fenced(broker.id.0, now);
             }
         }
     }

@@ -155,3 +155,10 @@ pub(super) struct Soft {
     pub idle_checks: u8,
     pub next_session_check: u64,
 }
+
+impl Soft {
+    pub(super) fn is_unregistering(&self, id: i32) -> bool {
+        let mut works = self.works.values();
+        works.any(|work| matches!(&work.1, Request::UnregisterBroker(it) if it.broker_id.0 == id))
+    }
+}

@@ -70,6 +70,10 @@ pub(super) struct Wait {
     pub loading_seen: Option<u64>,
     /// When a cold broker may last have owed an answer.
     pub cold_seen: Option<u64>,
+    /// When the host of a replica may last have been late.
+    pub late_host_seen: Option<u64>,
+    /// The current decision erases the claim of the choice, so the wait must end.
+    pub must_end: bool,
     pub is_denied: bool,
     pub answers: BTreeMap<i32, Answer>,
 }
@@ -141,6 +145,9 @@ impl Doubts {
             }
             self.cut.extend(left_in_sync(image, id.0));
         }
+        for id in image.brokers().keys() {
+            self.runs.fenced(id.0, now);
+        }
         let fenced = image.brokers().values().filter(|broker| broker.fenced);
         self.starting
             .extend(fenced.map(|broker| (broker.id.0, now)));
@@ -187,6 +194,10 @@ impl Doubts {
         {
             self.suspects.remove(&id);
         }
+    }
+
+    pub(super) fn is_suspect(&self, id: i32) -> bool {
+        self.suspects.contains_key(&id)
     }
 
     pub(super) fn can_query(&self, image: &Image, id: i32) -> bool {

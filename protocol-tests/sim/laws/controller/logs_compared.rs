@@ -6,13 +6,15 @@
 //! | not late | an idle controller has no expired wait, and no request beyond half its timeout |
 //! | not in vain | without the key, no election waits for dead or unreachable brokers |
 //! | cold | without the key, no election passes over a broker in its first minute |
+//! | late host | nor over a host that has failed with Java's choice (`late_hosts.rs`) |
 //! | choice | Java's choice leads, unless a rescue record names it. It is fixed while it runs |
 //! | hold | a choice on a replaced disk needs the answers of all replicas |
 //! | record | the change is that of Java's election if only this replica could lead |
 //!
 //! Without `kraftd.election.compare.ms`, the running replicas are awaited. A wait can last longer
 //! for a cold broker, for a broker that loads its logs while no other rival runs, or twice as long
-//! between two replicas that have answered.
+//! between two replicas that have answered. It ends at once before a change that would erase the
+//! claim of Java's choice (`claims_kept.rs`).
 //!
 //! With that key, all replicas are awaited. An answer counts only for its broker epoch and its
 //! leader epoch. `overrulings_proven.rs` judges the messages.
@@ -27,12 +29,14 @@ use kraftd_core::types::{NodeId, Ticket, Uuid};
 
 use super::broker_runs::UNREACHABLE_MS;
 use super::doubts::{Answer, Choice, Doubts, Wait, Waiting, wait_ms, waits_for_all};
+use super::late_hosts::Moment;
 use super::model::{self, Found, NO_LEADER, State};
 use super::partitions_changed::{Due, Election, Wish};
 use super::{Decision, Soft, endings_recorded};
 use crate::brokers::answers::Answered;
 use crate::laws::overrulings_proven;
 
+pub(crate) const ENDED_EARLY: &str = "wait ends before its claim is erased";
 pub(crate) const EXCUSED: &str = "excused a second wait for a proof";
 pub(crate) const EXCUSED_BY_FETCHES: &str = "excused a wait for a broker that only fetches";
 pub(crate) const EXCUSED_BY_COLD: &str = "excused a wait for a cold broker";
@@ -142,8 +146,14 @@ impl Wait {
             .is_some_and(|answer| answer.must_count)
     }
 
-    /// Whether the comparison of `choice` with a rival lacks only answers of cold brokers.
-    fn lacks_cold_answer(&self, decision: &Decision<'_>, found: &Found<'_>, choice: i32) -> bool {
+    /// The law that demands a longer wait: the comparison of `choice` with a rival lacks only
+    /// answers of cold brokers, or of a late host.
+    fn reason_to_wait(
+        &self,
+        decision: &Decision<'_>,
+        found: &Found<'_>,
+        choice: i32,
+    ) -> Option<&'static str> {
         let (image, runs, now) = (found.image, &decision.doubts.runs, decision.now.instant.0);
         let wait_ms = wait_ms(image, decision.settings);
         let is_awaited = |id| {
@@ -161,12 +171,18 @@ impl Wait {
             .copied()
             .filter(|id| *id != choice);
         let is_short = found.allows_unclean() || self.is_requested || self.is_denied;
-        !(is_short || waits_for_all(image, decision.settings))
-            && self
-                .earliest_end
-                .is_some_and(|end| now < end + (WAITS_MAX - 1) * wait_ms)
-            && is_party(choice)
-            && rivals.any(|rival| is_party(rival) && (is_awaited(rival) || is_awaited(choice)))
+        let has_time = self
+            .earliest_end
+            .is_some_and(|end| now < end + (WAITS_MAX - 1) * wait_ms);
+        if is_short || waits_for_all(image, decision.settings) || !has_time || !is_party(choice) {
+            return None;
+        }
+
+        if rivals.any(|rival| is_party(rival) && (is_awaited(rival) || is_awaited(choice))) {
+            return Some("cold");
+        }
+        let misses_late_host = Moment::of(decision, found).must_wait(self, choice);
+        misses_late_host.then_some("late host")
     }
 
     pub(super) fn answer(&self, image: &Image, id: i32) -> Option<&Answer> {
@@ -261,6 +277,10 @@ pub(super) fn requested(it: &mut Decision<'_>, ticket: Ticket, request: &Request
                 }
             }
             !it.doubts.deferred.is_empty()
+        }
+        Request::UnregisterBroker(request) => {
+            let mut waits = it.doubts.waits.values();
+            waits.any(|wait| wait.choices.contains(&request.broker_id.0))
         }
         _ => false,
     }
@@ -413,14 +433,17 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &Soft, found: &Found<'_>, new: 
     let choice = rescue
         .as_ref()
         .map_or(leader, |rescue| rescue.choice.broker);
-    let is_blind = !is_awaited(choice) || (is_released && is_alone);
+    let must_end = wait.must_end || soft.is_unregistering(choice);
+    events.extend(must_end.then_some(ENDED_EARLY));
+    let is_blind = !is_awaited(choice) || (is_released && is_alone) || must_end;
     law!(
         is_over || is_blind || !silent.filter(|id| *id != choice).any(is_awaited),
         "not early: {}",
         scene()
     );
-    let is_too_early = wait.lacks_cold_answer(it, found, choice);
-    law!(!is_too_early, "cold: {}", scene());
+    if let Some(reason) = wait.reason_to_wait(it, found, choice) {
+        law!(must_end, "{reason}: {}", scene());
+    }
     events.push(endings_recorded::holds(it, found, wait, leader, choice));
     events.extend(
         rescue
@@ -430,6 +453,9 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &Soft, found: &Found<'_>, new: 
     let is_choice = is_released || (wait.choices.contains(&leader) && found.may_lead(leader));
     law!(is_choice || rescue.is_some(), "choice: {}", scene());
     let Some(own) = wait.answer(image, leader) else {
+        if must_end {
+            it.count(ENDED_EARLY);
+        }
         return it.count("choice elected without its answer");
     };
     for id in replicas.filter(|id| *id != leader && can_lead(*id)) {

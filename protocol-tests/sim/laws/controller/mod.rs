@@ -11,6 +11,7 @@
 mod background_work;
 mod broker_runs;
 mod brokers_registered;
+mod claims_kept;
 mod configs_altered;
 mod crashes_fenced;
 mod decision;
@@ -20,6 +21,7 @@ mod elections_requested;
 mod endings_recorded;
 mod heartbeats_answered;
 mod isrs_altered;
+pub(crate) mod late_hosts;
 pub(crate) mod logs_compared;
 mod model;
 mod partitions_changed;
@@ -72,6 +74,33 @@ pub(crate) struct Context<'a> {
     pub settings: &'a Settings,
     pub has_guard: bool,
     pub counts: &'a mut Counts,
+}
+
+impl Context<'_> {
+    /// The part of the decision of `entry` that lies between these offsets.
+    fn decision<'a>(
+        &'a mut self,
+        entry: &Entry,
+        (begin, end): (Offset, Offset),
+        doubts: &'a mut doubts::Doubts,
+    ) -> Decision<'a> {
+        // A reply does not wait for records of the quorum, which change no image.
+        let (from, to) = (begin.min(self.log.end()), end.min(self.log.end()));
+        let images = self.log.between(from, to);
+        Decision {
+            images,
+            records: self.log.records(from, to),
+            before: &images[0],
+            after: &images[images.len() - 1],
+            begin: begin.0,
+            now: entry.now,
+            kraft_version: entry.kraft_version,
+            settings: self.settings,
+            has_guard: self.has_guard,
+            doubts,
+            counts: self.counts,
+        }
+    }
 }
 
 /// The decisions of one active controller.
@@ -159,28 +188,30 @@ impl Ledger {
 
     fn check_next(&mut self, context: &mut Context<'_>, outcome: Outcome<'_>) {
         let entry = self.entries.pop_front().expect("an entry");
-        let (begin, end) = entry.offsets;
+        let (mut begin, end) = entry.offsets;
         if let Cause::End(ticket) = entry.cause {
             self.doubts.requests.remove(&ticket);
             return drop(self.soft.works.remove(&ticket));
         }
-        // A reply does not wait for records of the quorum, which change no image.
-        let (from, to) = (begin.min(context.log.end()), end.min(context.log.end()));
-        let images = context.log.between(from, to);
-        let it = &mut Decision {
-            images,
-            records: context.log.records(from, to),
-            before: &images[0],
-            after: &images[images.len() - 1],
-            begin: begin.0,
-            now: entry.now,
-            kraft_version: entry.kraft_version,
-            settings: context.settings,
-            has_guard: context.has_guard,
-            doubts: &mut self.doubts,
-            counts: context.counts,
-        };
         let soft = &mut self.soft;
+
+        // The elections that precede the changes of a request count as a decision of their own.
+        if let Cause::Request(_, _, request) = &entry.cause {
+            let log = context.log;
+            let records = log.records(begin.min(log.end()), end.min(log.end()));
+            let count = claims_kept::leading_elections(request, records);
+            if count > 0 {
+                let elections = (begin, begin.plus(count as i64));
+                let it = &mut context.decision(&entry, elections, &mut self.doubts);
+                claims_kept::elects(it, soft, request, &records[count..]);
+                records_permitted::holds(it);
+                brokers_registered::note_records(it, soft);
+                logs_compared::note(it, soft);
+                begin = elections.1;
+            }
+        }
+
+        let it = &mut context.decision(&entry, (begin, end), &mut self.doubts);
         match entry.cause {
             Cause::Activation => {
                 heartbeats_answered::activated(it, soft);
@@ -197,6 +228,7 @@ impl Ledger {
                 it.doubts.note_sign(&request, reply, it.now.instant.0);
                 logs_compared::beats(it, &request);
                 records_permitted::of_request(it, &request, outcome);
+                claims_kept::holds(it, &request);
                 if !check_request(it, soft, (version, &request), outcome) {
                     let waits = logs_compared::requested(it, ticket, &request);
                     law!(
