@@ -29,7 +29,7 @@ use kraftd_core::types::{NodeId, Ticket, Uuid};
 
 use super::broker_runs::UNREACHABLE_MS;
 use super::doubts::{Answer, Choice, Doubts, Wait, Waiting, wait_ms, waits_for_all};
-use super::late_hosts::Moment;
+use super::late_hosts::{self, Moment};
 use super::model::{self, Found, NO_LEADER, State};
 use super::partitions_changed::{Due, Election, Wish};
 use super::{Decision, Soft, endings_recorded};
@@ -127,6 +127,17 @@ impl Wait {
         if found.allows_unclean() {
             self.has_had_rival |= has_rival;
             return;
+        }
+        let moment = Moment {
+            found,
+            doubts,
+            wait_ms,
+            session_ms: settings.session_timeout_ms,
+            now: last_check,
+        };
+        if self.choices.iter().any(|id| moment.may_wait(*id, has_sign)) {
+            self.late_host_seen = Some(now);
+            self.rival_seen = now;
         }
         let is_cold = |id| is_active(id) && runs.is_cold(id, wait_ms, last_check);
         let owes_answer = |id| self.answers.len() > 1 || !self.has_sure_answer(image, id);
@@ -521,6 +532,7 @@ pub(super) fn is_in_time(
             let longest = since + WAITS_MAX * limit_ms;
             let for_proof = (wait.answers.len() > 1).then_some(since + 2 * limit_ms);
             for (until, excuse) in [
+                (wait.late_host_seen, late_hosts::EXCUSED),
                 (for_proof, EXCUSED),
                 (wait.cold_seen, EXCUSED_BY_COLD),
                 (wait.loading_seen, EXCUSED_BY_LOADING),
