@@ -136,6 +136,7 @@ impl Broker {
                 Action::StartOnEmptyDisk => *replica = Replica::default(),
                 Action::StartAfterRetention => replica.deleted = replica.log,
                 Action::StartTrimmed => replica.deleted |= older(replica.log),
+                Action::StartWithHole => replica.missing = replica.log & !replica.flushed,
                 Action::StartWithoutEpochs => replica.unseen = replica.log,
                 _ => {}
             }

@@ -42,6 +42,7 @@ pub(crate) enum Exception {
     EarlierFencing,
     WritesAfterFencing,
     Wait,
+    LateHost,
     FailureDuringWait,
     FailureAfterRescue,
     OutdatedChoice,
@@ -50,11 +51,12 @@ pub(crate) enum Exception {
 }
 
 impl Exception {
-    pub(crate) const ALL: [Self; 9] = [
+    pub(crate) const ALL: [Self; 10] = [
         Self::HeldDisk,
         Self::EarlierFencing,
         Self::WritesAfterFencing,
         Self::Wait,
+        Self::LateHost,
         Self::FailureDuringWait,
         Self::FailureAfterRescue,
         Self::OutdatedChoice,
@@ -68,6 +70,7 @@ impl Exception {
             Self::EarlierFencing => "| a second failure follows a crash",
             Self::WritesAfterFencing => "| all replicas fail within one session",
             Self::Wait => "| a broker that seems to be running does not respond to the comparison",
+            Self::LateHost => "| a host that failed together with Kafka's candidate stays down",
             Self::FailureDuringWait => {
                 "| a broker or the active controller fails during one of these waits"
             }
@@ -182,7 +185,11 @@ impl Fate {
     fn situation(&self, java: &Self) -> Option<Exception> {
         let lost = self.lost(java);
         if self.without_waits().harm(java).is_none() {
-            Some(Exception::Wait)
+            Some(if self.awaited_host > 0 {
+                Exception::LateHost
+            } else {
+                Exception::Wait
+            })
         } else if self.rescuer.is_some() && lost != 0 && lost & !(java.dropped | self.trimmed) == 0
         {
             Some(Exception::OutdatedChoice)

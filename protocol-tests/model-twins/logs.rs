@@ -31,6 +31,8 @@ pub(crate) struct Replica {
     pub checkpoint: Messages,
     /// See [`Entry::is_unseen`].
     pub unseen: Messages,
+    /// See [`Entry::is_missing`].
+    pub missing: Messages,
 }
 
 /// All but the newest one.
@@ -42,12 +44,13 @@ pub(crate) fn older(messages: Messages) -> Messages {
 
 impl Replica {
     pub(crate) const fn kept(&self) -> Messages {
-        self.log & !self.deleted
+        self.log & !self.deleted & !self.missing
     }
 
     /// Truncates, appends, and adopts the leader's log start.
     pub(crate) const fn follow(&mut self, leader: &Self, history: &History) {
         self.unseen |= leader.log & !self.log & history.cleaned;
+        self.missing = (self.missing & leader.log) | (leader.missing & !self.log);
         self.log = leader.log;
         self.deleted |= leader.deleted;
         self.committed = leader.committed;
@@ -60,6 +63,9 @@ impl Replica {
             id: bit.into(),
             is_expired: history.expired >> bit & 1 == 1,
             is_unseen: self.unseen >> bit & 1 == 1,
+            is_missing: self.missing >> bit & 1 == 1,
+            timestamp: bit.into(),
+            bytes: 1,
         });
         TrueLog {
             entries: entries.collect(),

@@ -9,8 +9,10 @@
 mod answers;
 mod broker;
 mod controller;
+mod fencings;
 mod judge;
 mod logs;
+mod operator;
 mod overrulings;
 mod play;
 mod scene;

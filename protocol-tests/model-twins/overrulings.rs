@@ -103,6 +103,7 @@ impl Election {
             rescue.leader.broker == self.leader
                 && (is_unclean || rescue.proof == Proof::Contains)
                 && log(self.leader).replaces(&log(rescue.choice.broker), rescue.proof)
+                && !log(self.leader).has_visible_hole(&log(rescue.choice.broker))
         };
         (is_unclean || self.claim == Claim::Known) && self.rescue.as_ref().is_none_or(is_proven)
     }

@@ -7,11 +7,12 @@ use kraftd_core::records::{
 };
 use kraftd_core::types::features::{ELR_VERSION, METADATA_VERSION};
 use kraftd_core::types::proof::Proof;
-use kraftd_core::types::{NodeId, Uuid};
+use kraftd_core::types::{NodeId, PartitionId, Uuid};
 
 use crate::answers;
 use crate::broker::{Broker, Process};
 use crate::controller::Controller;
+use crate::fencings::{Fencings, MINUTE_TICKS};
 use crate::logs::{History, Messages, Replica, TOPIC, older};
 use crate::scene::{Action, Step, Variant};
 
@@ -21,7 +22,6 @@ const SESSION_TICKS: usize = 6;
 const UNNOTICED_TICKS: usize = 2;
 /// A comparison of 5 s spans at most so many heartbeat intervals.
 pub(crate) const COMPARE_TICKS: usize = 3;
-pub(crate) const MINUTE_TICKS: usize = 30;
 /// The first message is flushed everywhere, the second nowhere.
 const FIRST_MESSAGES: (Messages, Messages) = (0b01, 0b11);
 
@@ -48,13 +48,19 @@ pub(crate) struct Fate {
     pub is_held_in_vain: bool,
     /// The heartbeat intervals in which a comparison may have waited.
     pub compared: usize,
+    /// Those of them in which only a host that is down can have been awaited.
+    pub awaited_host: usize,
     /// A node has failed while an election waited, or before the replicas had made up for that.
     pub is_interrupted: bool,
     /// The leader of the last rescue, and whether such a leader has failed afterwards.
     pub rescuer: Option<i32>,
     pub has_rescuer_failed: bool,
+    /// The same for the rescues of all partitions.
+    pub has_any_rescuer_failed: bool,
     /// The messages that the leader of an unclean rescue had deleted.
     pub trimmed: Messages,
+    /// The holes of the leader of a rescue. One that a check could find makes the rescue unproven.
+    pub in_holes: Messages,
     /// What the retention of the last leader had deleted when that broker led again.
     pub trimmed_by_last_leader: Messages,
     /// Elections of another replica than Kafka's choice without a proof.
@@ -174,6 +180,7 @@ impl Stage {
             histories: Default::default(),
             delayed: [false; 3],
             queried: [None; 3],
+            fencings: Fencings::default(),
             ticks: 0,
         };
         play.tick();
@@ -188,6 +195,8 @@ impl Stage {
             match step.action {
                 Action::Failover => play.fail_over(),
                 Action::Purge | Action::Compact => play.clean(step.action),
+                Action::ChangeMinIsr => play.change_min_isr(),
+                Action::DisableElr => play.controller.disable_elr(),
                 action => play.brokers[step.broker as usize - 1]
                     .planned
                     .push_back(action),
@@ -236,6 +245,7 @@ struct Play<'a> {
     delayed: [bool; 3],
     /// The interval of the last query about each partition, until a leader has filled the others.
     queried: [Option<usize>; 3],
+    fencings: Fencings,
     ticks: usize,
 }
 
@@ -254,9 +264,15 @@ impl Play<'_> {
         let serving = self.brokers.iter().filter(|broker| broker.serves());
         let seen = Vec::from_iter(serving.map(|broker| NodeId(broker.id)));
         self.controller.fail_over(&seen);
+        self.fencings.fail_over(self.ticks);
         for broker in &mut self.brokers {
             broker.is_report_forgotten = true;
         }
+    }
+
+    fn change_min_isr(&mut self) {
+        self.variant.min_isr = 3 - self.variant.min_isr;
+        self.controller.set_min_isr(self.variant.min_isr);
     }
 
     /// One heartbeat interval: the operator acts at its start, the brokers in its middle.
@@ -284,6 +300,7 @@ impl Play<'_> {
                 answers::answer(brokers, &self.histories, query)
             });
             self.judge_elections();
+            self.fencings.follow(&self.controller.image, self.ticks);
         }
         self.ticks += 1;
         let image = self.controller.image.clone();
@@ -299,9 +316,11 @@ impl Play<'_> {
     }
 
     fn note_failure(&mut self, broker: i32) {
+        let is_rescuer = self.fates.iter().any(|fate| fate.rescuer == Some(broker));
         for (fate, is_delayed) in self.fates.iter_mut().zip(self.delayed) {
             fate.is_interrupted |= is_delayed;
             fate.has_rescuer_failed |= fate.rescuer == Some(broker);
+            fate.has_any_rescuer_failed |= is_rescuer;
         }
     }
 
@@ -315,6 +334,7 @@ impl Play<'_> {
             let proof = election.rescue.map(|rescue| rescue.proof);
             if proof.is_some() {
                 fate.rescuer = Some(election.leader);
+                fate.in_holes |= replica(election.leader).missing;
             }
             if proof == Some(Proof::Outdated) {
                 fate.trimmed |= replica(election.leader).deleted;
@@ -347,6 +367,20 @@ impl Play<'_> {
 
     /// Whether a comparison can still wait.
     fn is_comparing(&self, at: usize) -> bool {
+        self.awaits_running_broker(at) || self.awaits_late_host(at)
+    }
+
+    fn awaits_late_host(&self, at: usize) -> bool {
+        let found = self
+            .controller
+            .image
+            .partition(TOPIC, PartitionId(at as i32));
+        self.queried[at].is_some()
+            && !self.variant.allows_unclean
+            && found.is_some_and(|found| self.fencings.has_late_host(found.state, self.ticks))
+    }
+
+    fn awaits_running_broker(&self, at: usize) -> bool {
         let loads = self
             .brokers
             .iter()
@@ -394,6 +428,7 @@ impl Play<'_> {
         fate.outage += usize::from(leader.is_none());
         let waits = partition.leader() < 0 && self.is_comparing(at);
         fate.compared += usize::from(waits);
+        fate.awaited_host += usize::from(waits && !self.awaits_running_broker(at));
         // A broker that hangs fails in the eyes of the controller only when its session ends.
         let is_unnoticed = |broker: &Broker| {
             let registered = image.broker(NodeId(broker.id));

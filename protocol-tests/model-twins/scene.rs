@@ -21,6 +21,8 @@ pub(crate) enum Action {
     StartAfterRetention,
     /// The operator has deleted all segments but the last one.
     StartTrimmed,
+    /// The unflushed messages are lost, but the empty segment after them keeps the log's end.
+    StartWithHole,
     /// The file with the leader epochs is lost.
     StartWithoutEpochs,
     /// The broker works, but answers no query.
@@ -37,13 +39,17 @@ pub(crate) enum Action {
     Purge,
     /// The leaders compact their logs.
     Compact,
+    /// From 1 to 2, or from 2 to 1. That clears the ELR and the last known leader.
+    ChangeMinIsr,
+    DisableElr,
 }
 
-const RARE_STARTS: [Action; 8] = {
+const RARE_STARTS: [Action; 9] = {
     use Action::*;
     [
         StartAfterRetention,
         StartTrimmed,
+        StartWithHole,
         StartWithoutEpochs,
         StartMute,
         StartCold,
@@ -51,6 +57,11 @@ const RARE_STARTS: [Action; 8] = {
         StartThrottling,
         StartSlowly,
     ]
+};
+
+const RARE_OPERATIONS: [Action; 4] = {
+    use Action::*;
+    [Purge, Compact, ChangeMinIsr, DisableElr]
 };
 
 impl Action {
@@ -123,7 +134,7 @@ impl Variant {
         for broker in 0..=self.replicas.min(highest + 1) {
             let last = steps.iter().rfind(|it| it.broker == broker);
             let [usual, rare] = match broker {
-                0 => [&[Action::Failover][..], &[Action::Purge, Action::Compact]],
+                0 => [&[Action::Failover][..], &RARE_OPERATIONS],
                 _ => last.map_or(Action::Start, |it| it.action).successors(),
             };
             // A rare action meets neither a second one nor a new disk.

@@ -2,8 +2,9 @@
 
 use kraftd_core::keys::CRASH_DETECTION;
 
+use crate::fencings::MINUTE_TICKS;
 use crate::judge::{Exception, Harm, Judge, Verdict};
-use crate::play::{COMPARE_TICKS, Fate, MINUTE_TICKS, Stage};
+use crate::play::{COMPARE_TICKS, Fate, Stage};
 use crate::scene::Action::{self, *};
 use crate::scene::{Step, Variant};
 
@@ -100,6 +101,72 @@ fn intact_replica_wins_over_a_cut_tail_also_after_a_failover() {
                 (ours.leaders, ours.kept & 0b11, java.kept & 0b11),
                 (12, 0b11, 0b01)
             );
+        }
+    }
+}
+
+/// Each pause is longer than a session, and than the usual wait.
+#[test]
+fn intact_replica_wins_in_each_order_of_the_boots() {
+    let power_cut = [(Crash, 3), (Crash, 2), (Crash, 1), LATER];
+    let (last_leader, short, intact) = ((StartWithoutTail, 1), (StartWithoutTail, 2), (Start, 3));
+    for [first, second, third] in [
+        [last_leader, short, intact],
+        [short, last_leader, intact],
+        [short, intact, last_leader],
+    ] {
+        let scene = [&power_cut[..], &[first, LATER, second, LATER, third]].concat();
+        for min_isr in [1, 2] {
+            for (ours, java, _) in fates_with(3, min_isr, false, &scene) {
+                assert_eq!(
+                    (ours.kept & 0b11, java.kept & 0b11),
+                    (0b11, 0b01),
+                    "{scene:?}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn host_that_stays_dead_after_a_power_cut_costs_a_minute() {
+    let scene = [(Silence, 2), (Crash, 1), LATER, (Start, 1)];
+    for (ours, java, verdict) in fates(2, false, &scene) {
+        assert_eq!(ours.outage - java.outage, MINUTE_TICKS);
+        assert_eq!(
+            verdict,
+            Verdict::Excepted(Harm::LaterLeader, Exception::LateHost)
+        );
+    }
+    for (ours, java, _) in fates(2, true, &scene) {
+        assert_eq!(ours.outage, java.outage);
+    }
+}
+
+/// Broker 1 has the higher end offset, but only broker 2 has the second message.
+#[test]
+fn replica_with_a_hole_does_not_replace_an_intact_one() {
+    let scene = [
+        (Stop, 2),
+        LATER,
+        (Crash, 1),
+        LATER,
+        (Start, 2),
+        (StartWithHole, 1),
+    ];
+    for (ours, java, _) in fates(2, true, &scene) {
+        assert_eq!((ours.rescuer, ours.kept), (None, java.kept));
+    }
+}
+
+#[test]
+fn election_survives_a_change_during_its_wait_and_a_failover() {
+    for change in [ChangeMinIsr, DisableElr] {
+        let power_cut = [(Silence, 2), (Crash, 1), LATER, (Start, 1)];
+        let scene = [&power_cut[..], &[LATER, (change, 0), (Failover, 0)]].concat();
+        for (ours, java, _) in fates(2, false, &scene) {
+            assert!(ours.has_leader && java.has_leader, "{change:?}");
+            assert_eq!(ours.unproven, 0, "{change:?}");
         }
     }
 }
