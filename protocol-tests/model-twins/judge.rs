@@ -48,10 +48,11 @@ pub(crate) enum Exception {
     OutdatedChoice,
     MissedPurge,
     LastLeaderReturns,
+    HiddenHole,
 }
 
 impl Exception {
-    pub(crate) const ALL: [Self; 10] = [
+    pub(crate) const ALL: [Self; 11] = [
         Self::HeldDisk,
         Self::EarlierFencing,
         Self::WritesAfterFencing,
@@ -62,6 +63,7 @@ impl Exception {
         Self::OutdatedChoice,
         Self::MissedPurge,
         Self::LastLeaderReturns,
+        Self::HiddenHole,
     ];
 
     pub(crate) const fn row(self) -> &'static str {
@@ -78,6 +80,7 @@ impl Exception {
             Self::OutdatedChoice => "| in an unclean election, Kafka's candidate is outdated",
             Self::LastLeaderReturns => "| the last leader returns during one of these waits",
             Self::MissedPurge => "| DeleteRecords has reached neither Kafka's candidate nor",
+            Self::HiddenHole => "| the elected replica has a hole that [no check]",
         }
     }
 }
@@ -193,6 +196,10 @@ impl Fate {
         } else if self.rescuer.is_some() && lost != 0 && lost & !(java.dropped | self.trimmed) == 0
         {
             Some(Exception::OutdatedChoice)
+        } else if lost & self.in_holes != 0
+            && lost & !(self.in_holes | java.dropped | self.trimmed) == 0
+        {
+            Some(Exception::HiddenHole)
         } else if self.rescuer.is_some() && self.harm(java) == Some(Harm::RevivedMessages) {
             Some(Exception::MissedPurge)
         } else if self.is_interrupted {
@@ -204,8 +211,11 @@ impl Fate {
         {
             Some(Exception::LastLeaderReturns)
         } else {
-            self.has_rescuer_failed
-                .then_some(Exception::FailureAfterRescue)
+            // The leader of another partition affects how long a broker needs to stop. So it can
+            // decide whether a message returns that Java has dropped too.
+            let is_side_effect =
+                self.has_any_rescuer_failed && lost != 0 && lost & !java.dropped == 0;
+            (self.has_rescuer_failed || is_side_effect).then_some(Exception::FailureAfterRescue)
         }
     }
 }
@@ -392,4 +402,19 @@ fn exceptions_hide_no_further_loss() {
     };
     assert_eq!(trimmed.situation(&java), Some(Exception::LastLeaderReturns));
     assert_eq!(Fate { kept: 0, ..trimmed }.situation(&java), None);
+
+    let holed = Fate {
+        kept: 0b10,
+        in_holes: 0b01,
+        ..java
+    };
+    assert_eq!(holed.situation(&java), Some(Exception::HiddenHole));
+    assert_eq!(Fate { kept: 0, ..holed }.situation(&java), None);
+
+    let beside_rescue = Fate {
+        kept: 0b10,
+        has_any_rescuer_failed: true,
+        ..java
+    };
+    assert_eq!(beside_rescue.situation(&java), None);
 }

@@ -159,6 +159,29 @@ fn replica_with_a_hole_does_not_replace_an_intact_one() {
     }
 }
 
+/// Broker 2 has caught up without filling its hole, and a later tail makes its log the larger one.
+#[test]
+fn old_hole_escapes_both_checks() {
+    let power_cut = [(Crash, 1), LATER, (Crash, 2), (Crash, 3)];
+    let rest = [(Start, 1), (StartWithHole, 2), LATER, (Crash, 1), (Stop, 2)];
+    let verdicts = fates_with(3, 2, true, &[&power_cut[..], &rest].concat()).map(|fates| fates.2);
+    let hidden = Verdict::Excepted(Harm::LostMessages, Exception::HiddenHole);
+    assert!(verdicts.contains(&hidden), "{verdicts:?}");
+}
+
+/// After the rescue, broker 2 leads nothing. So it stops sooner, and wins the last election.
+#[test]
+fn rescue_can_change_the_unclean_election_of_another_partition() {
+    let power_cut = [(Crash, 1), LATER, (Crash, 2), (Crash, 3)];
+    let rescue = [(StartCold, 1), (StartWithoutTail, 2), LATER];
+    let scene = [&power_cut[..], &rescue, &[(Silence, 1), (Stop, 2)]].concat();
+    let is_side_effect = |(ours, java, verdict): &(Fate, Fate, Verdict)| {
+        ours.rescuer.is_none() && ours.kept != java.kept && matches!(verdict, Verdict::Excepted(..))
+    };
+    let fates = fates(3, true, &scene);
+    assert!(fates.iter().any(is_side_effect), "{fates:?}");
+}
+
 #[test]
 fn election_survives_a_change_during_its_wait_and_a_failover() {
     for change in [ChangeMinIsr, DisableElr] {
