@@ -132,7 +132,7 @@ cluster=$("$kraftd" random-uuid)
 for id in 1 2 3 11 12; do
   if [ "$id" -le 3 ]; then
     own=(process.roles=controller "listeners=CONTROLLER://localhost:$((first + id))"
-      kraftd.audit.records=true kraftd.election.compare.ms=60000)
+      kraftd.audit.records=true)
   else
     own=(process.roles=broker "listeners=PLAINTEXT://localhost:$((first + id - 7))"
       offsets.topic.replication.factor=2 offsets.topic.num.partitions=1)

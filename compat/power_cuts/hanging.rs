@@ -1,7 +1,7 @@
 //! The topics are rescued, but their transaction coordinator is not. An operator follows the
 //! guide, with slips. Each producer has the name of its topic.
 
-use super::guide::{ABORT, COMPARE_AGAIN, KEEP_HANGING, LIST, WAIT_FOR_ALL};
+use super::guide::{ABORT, KEEP_HANGING, LIST};
 use super::powered::{ADMIN, OFFSETS, Powered, STATE, TIMEOUT};
 use super::waiting::end_the_wait;
 use crate::harness::security::GUEST;
@@ -67,13 +67,7 @@ fn lose_the_coordinator() -> Powered {
         cluster.client(&["send", id, "open"]);
     }
     let written = cluster.cut_power(&flushed);
-
-    // By default, an election does not wait for a broker that has not registered yet. If the last
-    // leader were the first to start, the offsets of the groups would be lost too.
-    cluster.step(WAIT_FOR_ALL, ADMIN).expect("a change");
     cluster.cold_start(&TOPICS.join(","));
-    cluster.step(COMPARE_AGAIN, ADMIN).expect("a change");
-
     assert_eq!(cluster.shortened(&written), [coordinator]);
     cluster
 }

@@ -1,11 +1,12 @@
-//! Only the last leader finishes its start, and an operator ends the wait for the other brokers.
+//! Only the last leader finishes its start, and an operator first extends and then ends the wait
+//! for the other brokers.
 
 use std::fs;
 use std::process::Command;
 
 use serde_json::Value;
 
-use super::guide::{COMPARE_AGAIN, END_WAIT};
+use super::guide::{COMPARE_AGAIN, END_WAIT, WAIT_FOR_ALL};
 use super::powered::{ADMIN, BROKERS, Powered, TIMEOUT, last_leader};
 use crate::harness::{finding, mentions, run, until_ok};
 
@@ -36,6 +37,11 @@ pub(super) fn end_the_wait(cluster: &mut Powered) {
     until_status(cluster, |status| {
         mentions(&status["findings"], "power-cut.md#end-the-wait")
     });
+    cluster.step(WAIT_FOR_ALL, ADMIN).expect("a change");
+    until_status(cluster, |status| {
+        mentions(&status["findings"], "power-cut.md#end-the-wait")
+    });
+
     // The operator runs the command twice, and then forgets the second one for a while.
     for _ in 0..2 {
         cluster.step(END_WAIT, ADMIN).expect("a change");

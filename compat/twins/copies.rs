@@ -3,7 +3,7 @@
 use super::play;
 use super::steps::Step::{self, *};
 use super::terms::Fate::{Erased, Offline};
-use super::terms::{A, ALL, B, C, NEWEST};
+use super::terms::{A, ALL, B, C, NEWEST, TWINS};
 use super::twin::Twin;
 use crate::harness::{Kind, OLDEST, Release, finding, release};
 
@@ -58,21 +58,52 @@ fn best_copy_wins_without_elr() {
     check_table(OLDEST, 4);
 }
 
-/// The last leader has lost half of its log. Kafka would elect it, and so erase the other copies.
+/// The last leader has lost half of its logs, and its host boots first. Kafka would elect it, and
+/// so erase the other copies. With `min.insync.replicas=1`, it would not even wait for the ELR.
 #[runs::in_promises]
 #[rustfmt::skip]
 fn replica_with_more_messages_leads_after_a_power_cut() {
     let mut twin = Twin::launch(Kind::Kraftd, 1, release(), &[]);
     for step in [
-        Start(ALL), Create("cut", ALL, TWO), Write, Write,
-        Crash(C), Fenced(C), Crash(B), Fenced(B), Crash(A), CutTail(A, "cut", 50),
-        Start(&[B, C]), Start(&[A]), Count("cut"),
+        Start(ALL), Create("cut", ALL, TWO), Create("single", ALL, &[]), Write, Write,
+        Crash(C), Fenced(C), Crash(B), Fenced(B), Crash(A),
+        CutTail(A, "cut", 50), CutTail(A, "single", 50),
+        Start(&[A]), Start(&[B, C]), Count("cut"), Count("single"),
     ] {
         step.play(&mut twin);
     }
     let status = twin.document(&["status", "--all"]);
     assert!(finding(&status, "recent-rescue").is_some(), "{status}");
-    assert_eq!(twin.finish().kept["cut"], 100);
+    let kept = twin.finish().kept;
+    assert_eq!([kept["cut"], kept["single"]], [100, 100]);
+}
+
+/// Retention has run, and the last leader B has lost its tails. In `aged`, A is intact, but
+/// smaller: only B's first segment still holds the deleted messages. In `holed`, A has the higher
+/// end offset only because of an empty segment. Neither log starts at offset 0.
+#[runs::with_suite]
+#[rustfmt::skip]
+fn retention_neither_prevents_a_rescue_nor_hides_a_hole() {
+    let lines = ["log.initial.task.delay.ms=200", "log.retention.check.interval.ms=200"];
+    for release in [NEWEST, OLDEST] {
+        let kept = TWINS.map(|kind| {
+            let mut twin = Twin::launch(kind, 1, release, &lines);
+            for step in [
+                Start(&[A, B]), Create("aged", &[A, B], &[]), Create("holed", &[A, B], &[]),
+                Write, Purge("holed"), Write, Roll("holed"),
+                Stop(B), Roll("aged"), Start(&[B]), InSync, WriteTo("aged"),
+                DeleteOldSegments(A, "aged"), Stop(A), Stop(B), ForgetStop(A), ForgetStop(B),
+                CutTail(B, "aged", 126),
+                LoseRoll(B, "holed"), CutTail(B, "holed", 90), Hole(A, "holed", 60),
+                Start(&[B]), Start(&[A]), Count("aged"), Count("holed"),
+            ] {
+                step.play(&mut twin);
+            }
+            let kept = twin.finish().kept;
+            [kept["aged"], kept["holed"]]
+        });
+        assert_eq!(kept, [[25, 40], [50, 40]], "{release}");
+    }
 }
 
 /// A loading broker of Kafka 3.9 sends heartbeats. One of 4.4 mostly sends none: its heartbeat

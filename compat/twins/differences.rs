@@ -1,9 +1,11 @@
 //! The shortest scene of each rule in which kraftd departs from Java's controller.
 
-use super::play;
+use std::time::Duration;
+
 use super::steps::Step::*;
 use super::terms::Fate::{Erased, Kept, Offline};
 use super::terms::{A, ALL, B, C, NEWEST, SESSION};
+use super::{play, play_with_delay};
 use crate::harness::release;
 
 const UNCLEAN: &str = "unclean.leader.election.enable=true";
@@ -54,10 +56,11 @@ fn last_replica_in_sync_returns_on_a_copied_disk() {
     ]);
 }
 
+/// The two brokers have failed together, so kraftd waits a minute for the silent host.
 #[runs::with_suite]
 #[rustfmt::skip]
 fn broker_crashes_just_after_a_host_went_silent() {
-    play(1, NEWEST, &[
+    play_with_delay(Duration::from_secs(60), 1, NEWEST, &[
         Start(ALL), Create("a", &[A, B], &[]), Create("b", &[B, A], &[]), Write, Seconds(3),
         Silence(A), Seconds(3), Crash(B), Fenced(A), Start(&[B]),
         Expect("a", [Kept, Kept]),

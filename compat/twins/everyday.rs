@@ -4,6 +4,7 @@ use super::play;
 use super::steps::Step::*;
 use super::terms::Fate::{Erased, Kept};
 use super::terms::{A, ALL, B, C, NEWEST};
+use crate::harness::OLDEST;
 
 #[runs::with_suite]
 #[rustfmt::skip]
@@ -15,6 +16,19 @@ fn rolling_upgrade_of_brokers_and_then_of_metadata_version() {
         Stop(C), Start(&[C]), InSync, ExactlyOnce,
         UpgradeFeatures, InSync, ExactlyOnce,
     ]);
+}
+
+/// The brokers are fenced together, as in a power cut. But no one waits for the hosts A and B.
+#[runs::with_suite]
+#[rustfmt::skip]
+fn last_leader_leads_at_once_after_a_clean_stop_of_all() {
+    for release in [NEWEST, OLDEST] {
+        play(1, release, &[
+            Start(ALL), Create("kept", ALL, &[]), Write,
+            Stop(A), Stop(B), Stop(C), Start(&[C]),
+            Expect("kept", [Kept, Kept]),
+        ]);
+    }
 }
 
 #[runs::with_suite]

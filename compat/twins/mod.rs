@@ -3,6 +3,7 @@
 //!
 //! A new scene is a list of [`Step`]s in `differences.rs` or `everyday.rs`.
 
+mod boots;
 mod cascade;
 mod copies;
 mod differences;
@@ -13,6 +14,8 @@ mod steps;
 mod terms;
 mod twin;
 
+use std::time::Duration;
+
 use self::steps::Step;
 use self::terms::{Outcome, SESSION, TWINS};
 use self::twin::Twin;
@@ -20,6 +23,16 @@ use crate::harness::Release;
 
 /// Plays a scene under both controllers. The brokers and `metadata.version` begin at `release`.
 fn play(voters: usize, release: Release, steps: &[Step]) -> [Outcome; 2] {
+    play_with_delay(Duration::ZERO, voters, release, steps)
+}
+
+/// Like [`play`], for a scene in which docs/protection-rules.md lets kraftd elect `delay` later.
+fn play_with_delay(
+    delay: Duration,
+    voters: usize,
+    release: Release,
+    steps: &[Step],
+) -> [Outcome; 2] {
     println!();
     let [java, own] = TWINS.map(|kind| {
         let mut twin = Twin::launch(kind, voters, release, &[]);
@@ -29,7 +42,7 @@ fn play(voters: usize, release: Release, steps: &[Step]) -> [Outcome; 2] {
     for waits in java.waits.iter().zip(&own.waits) {
         if let (Some(java), Some(own)) = waits {
             assert!(
-                *own < *java + SESSION,
+                *own < *java + delay + SESSION,
                 "leaders come a session later: {waits:?}"
             );
         }

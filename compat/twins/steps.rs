@@ -35,6 +35,14 @@ pub(super) enum Step {
     Remove(i32, &'static str),
     /// Only so many messages of the topic had reached the disk.
     CutTail(i32, &'static str, i64),
+    /// One further message starts a new segment on the running replicas.
+    Roll(&'static str),
+    /// The last segment had not reached the disk, nor had its name.
+    LoseRoll(i32, &'static str),
+    /// The same, but the name had, and the segment before it ends at this offset.
+    Hole(i32, &'static str, i64),
+    /// Retention deletes all but the last segment of this leader. The followers adopt its start.
+    DeleteOldSegments(i32, &'static str),
     /// The operator deletes all segments but the last one.
     Trim(i32, &'static str),
     /// DeleteRecords for all messages of the topic.
@@ -92,6 +100,17 @@ impl Step {
             Self::StartLoading(ids) => twin.start_loading(ids),
             Self::FinishLoading(ids) => twin.finish_loading(ids),
             Self::Trim(id, topic) => trim(&folder(id, topic)),
+            Self::Roll(topic) => roll(twin, topic),
+            Self::LoseRoll(id, topic) => {
+                let (_, last) = segments::list(&folder(id, topic)).pop().expect("a segment");
+                fs::remove_file(last).expect("a writable folder");
+                forget_flushes(&disk(id));
+            }
+            Self::Hole(id, topic, from) => {
+                segments::leave_hole(&folder(id, topic), from);
+                forget_flushes(&disk(id));
+            }
+            Self::DeleteOldSegments(id, topic) => delete_old_segments(twin, id, topic),
             Self::Purge(topic) => purge(twin, topic),
             Self::ForgetStop(id) => {
                 fs::remove_file(disk(id).join(".kafka_cleanshutdown")).expect("a clean stop")
@@ -180,6 +199,35 @@ fn write(twin: &mut Twin, topic: &'static str) {
     let args = [topic].into_iter().chain(values.iter().map(String::as_str));
     let sent = twin.run("send", &Vec::from_iter(args));
     twin.written.entry(topic).or_default().extend(sent);
+}
+
+fn configure(twin: &mut Twin, topic: &str, setting: &str) {
+    twin.run("alter", &["TOPIC", topic, setting]);
+    let brokers = twin.started_brokers();
+    twin.until_current(&brokers);
+}
+
+fn roll(twin: &mut Twin, topic: &str) {
+    configure(twin, topic, "segment.ms=1");
+    twin.run("send", &[topic, "roll"]);
+    configure(twin, topic, "segment.ms=604800000");
+}
+
+/// The broker will recover all its segments, as if it had flushed none.
+fn forget_flushes(disk: &Path) {
+    fs::write(disk.join("recovery-point-offset-checkpoint"), "0\n0\n").expect("a writable disk");
+}
+
+fn delete_old_segments(twin: &mut Twin, leader: i32, topic: &'static str) {
+    configure(twin, topic, "retention.bytes=1");
+    let folder = twin.log_dir(leader).join(format!("{topic}-0"));
+    until("retention has run", TIMEOUT, || {
+        segments::list(&folder).len() == 1
+    });
+    configure(twin, topic, "retention.bytes=-1");
+
+    // A follower learns the new log start with its next fetch, which this write awaits.
+    twin.run("send", &[topic, "fetched"]);
 }
 
 fn trim(folder: &Path) {
