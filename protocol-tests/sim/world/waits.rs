@@ -57,6 +57,8 @@ impl World {
             self.brokers[at].troubles.recovers_until = u64::MAX;
             self.until_fenced(at, true);
         }
+        // Otherwise they would count as late hosts.
+        self.wait(3 * self.settings.session_timeout_ms);
         self.crash_in_turn(&[first]);
         self.start_in_turn(&[first]);
         self.wait(4 * self.settings.compare_ms);
