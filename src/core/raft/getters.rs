@@ -67,6 +67,14 @@ impl Raft {
         self.log.high_watermark()
     }
 
+    /// The end of the records that `replica` has, and knows to be committed, according to its last
+    /// fetch from this leader.
+    pub fn received_commit(&self, replica: NodeId) -> Offset {
+        self.leadership().map_or(Offset::ZERO, |leader| {
+            leader.known_commits.received_end(replica)
+        })
+    }
+
     pub fn log_start(&self) -> Offset {
         self.log.start()
     }

@@ -165,6 +165,11 @@ pub struct FetchRequest {
 }
 
 impl FetchRequest {
+    /// The high watermark that the replica knows; `None` if its version of Fetch lacks the field.
+    pub(super) fn reported_high_watermark(&self) -> Option<i64> {
+        (self.high_watermark != i64::MAX).then_some(self.high_watermark)
+    }
+
     /// Whether this is the fetch with which a voter of an older kraftd asks for the current epoch,
     /// after it has lost its vote.
     pub(super) fn is_epoch_probe(&self) -> bool {

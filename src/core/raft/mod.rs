@@ -110,6 +110,7 @@
 //! * `slow_disk.rs`: timeouts that do not mistake a slow disk for a silent peer.
 //! * `leader/identity.rs`, `leader/proven_loss.rs` and `leader/stream.rs`: the leader confirms
 //!   which process is a static voter, reports lost records, and saves messages under load.
+//! * `leader/known_commits.rs`: a replica before Kafka 4.1 also learns of each commit at once.
 //!
 //! Smaller departures from Kafka have their reasons beside their code:
 //!

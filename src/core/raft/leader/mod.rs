@@ -4,6 +4,7 @@ mod announce;
 mod check_quorum;
 mod claims;
 mod identity;
+mod known_commits;
 mod progress;
 mod proven_loss;
 mod resign;

@@ -23,9 +23,9 @@ impl LeaderContext<'_> {
             shared_end,
         };
 
-        // Older versions of the request have the largest number instead of a high watermark.
-        let has_high_watermark =
-            request.high_watermark <= request.fetch_offset && request.high_watermark < i64::MAX;
+        let has_high_watermark = request
+            .reported_high_watermark()
+            .is_some_and(|reported| reported <= request.fetch_offset);
         let is_proven =
             has_high_watermark && loss.replica >= NodeId(0) && loss.committed > shared_end;
         if !is_proven {

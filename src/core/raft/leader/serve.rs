@@ -146,6 +146,9 @@ impl LeaderContext<'_> {
             request,
         };
         let result = self.process_fetch(&fetch.request, step);
+        if matches!(result, Ok(FetchContent::Records | FetchContent::Nothing)) {
+            self.state.known_commits.on_fetch(&fetch.request);
+        }
         if !matches!(result, Ok(FetchContent::Nothing)) {
             return self.respond_to_fetch(fetch, result, step);
         }
@@ -217,8 +220,8 @@ impl LeaderContext<'_> {
         }
         let deadline = now.plus_ms(wait_ms.min(WAIT_MS_MAX));
 
-        let high_watermark = self.high_watermark_in_epoch();
-        if high_watermark.is_none_or(|offset| offset.0 <= request.high_watermark) {
+        let is_outdated = |offset| self.state.known_commits.is_outdated(request, offset);
+        if !self.high_watermark_in_epoch().is_some_and(is_outdated) {
             return Some(deadline);
         }
 
@@ -258,13 +261,20 @@ impl LeaderContext<'_> {
     }
 
     fn respond_to_fetch(
-        &self,
+        &mut self,
         fetch: PendingFetch,
         result: Result<FetchContent, RaftError>,
         step: &mut Step,
     ) {
         let error = result.as_ref().err().copied().unwrap_or(RaftError::None);
         let mut response = self.response_without_content(&fetch, error);
+
+        // A replica adopts the high watermark only if its log is a prefix of the leader's.
+        if matches!(result, Ok(FetchContent::Records | FetchContent::Nothing)) {
+            self.state
+                .known_commits
+                .on_response(fetch.request.replica.id, response.high_watermark);
+        }
 
         match result {
             // The driver reads the records, and completes the response.
@@ -332,7 +342,7 @@ impl LeaderContext<'_> {
     }
 
     /// Rejects a fetch, because this node has just resigned.
-    fn reject_fetch(&self, fetch: PendingFetch, step: &mut Step) {
+    fn reject_fetch(&mut self, fetch: PendingFetch, step: &mut Step) {
         self.respond_to_fetch(fetch, Err(RaftError::NOT_LEADER), step);
     }
 

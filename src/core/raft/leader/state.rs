@@ -2,6 +2,7 @@
 
 use super::check_quorum::CheckQuorum;
 use super::claims::StaticVoterClaims;
+use super::known_commits::KnownCommits;
 use super::progress::ReplicaProgress;
 use super::stream::WriteStream;
 use super::waiters::WaitingFetches;
@@ -42,6 +43,7 @@ pub(in crate::raft) struct Leader {
     pub(super) commit_without_disk_ms: u64,
     pub(super) write_stream: WriteStream,
     pub(super) directory_claims: StaticVoterClaims,
+    pub(in crate::raft) known_commits: KnownCommits,
 }
 
 /// A leader's decision to resign. It is the only role change that the leader's handlers can cause.
@@ -81,6 +83,7 @@ impl Leader {
             commit_without_disk_ms: 0,
             write_stream: WriteStream::default(),
             directory_claims: StaticVoterClaims::default(),
+            known_commits: KnownCommits::default(),
         }
     }
 

@@ -435,10 +435,12 @@ fn removed_leader_is_an_observer_and_fails_the_last_fetch() {
     assert_eq!(quorum.voters.len(), 2);
     assert!(quorum.observers.iter().any(|it| it.key == key(1)));
 
-    // This fetch commits the removal and would wait for more records.
+    // This fetch commits the removal. It claims to know of that commit, so it would wait for more
+    // records.
     let mut long_poll = fetch(3, rig.raft.log_end());
     if let Request::Fetch(fetch) = &mut long_poll {
         fetch.max_wait_ms = 500;
+        fetch.high_watermark = fetch.fetch_offset;
     }
     let outputs = rig.drive(request(2, long_poll));
     let error = outputs.iter().find_map(|output| match output {
