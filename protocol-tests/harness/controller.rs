@@ -7,13 +7,16 @@ use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
 };
-use kafka_protocol::messages::{CreateAclsRequest, IncrementalAlterConfigsRequest};
-use kafka_protocol::protocol::Request;
+use kafka_protocol::messages::{
+    CreateAclsRequest, DefaultPrincipalData, EnvelopeRequest, IncrementalAlterConfigsRequest,
+    RequestHeader,
+};
+use kafka_protocol::protocol::{Decodable, Encodable, Request};
 
 use super::node::{CLUSTER, Node};
 use super::process::Server;
 use super::program::{kraftd, serve};
-use super::requests::{call, exchange};
+use super::requests::{call, exchange, response_body};
 
 pub(crate) const AUTHORIZER: &str =
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
@@ -71,6 +74,33 @@ impl Kraftd {
     /// Like [`Self::call`] with bodies as bytes; `None` if kraftd closes the connection.
     pub(crate) fn call_key(&self, key: i16, version: i16, body: &[u8]) -> Option<Bytes> {
         exchange(self.connect(), key, version, body)
+    }
+
+    /// Sends a request as a broker does for a client at 10.0.0.7.
+    pub(crate) fn forward<R: Request>(&self, user: &str, version: i16, request: &R) -> R::Response {
+        let header = RequestHeader::default()
+            .with_request_api_key(R::KEY)
+            .with_request_api_version(version);
+        let mut data = Vec::new();
+        let header_version = R::header_version(version);
+        header.encode(&mut data, header_version).unwrap();
+        request.encode(&mut data, version).unwrap();
+
+        let mut principal = vec![0, 0];
+        let fields = DefaultPrincipalData::default()
+            .with_type("User".into())
+            .with_name(user.to_owned().into());
+        fields.encode(&mut principal, 0).unwrap();
+
+        let envelope = EnvelopeRequest::default()
+            .with_request_data(data.clone().into())
+            .with_request_principal(Some(principal.into()))
+            .with_client_host_address(Bytes::from_static(&[10, 0, 0, 7]));
+        let response = self.call(0, &envelope);
+        assert_eq!(response.error_code, 0);
+
+        let mut body = response_body(&data, response.response_data.unwrap());
+        R::Response::decode(&mut body, version).unwrap()
     }
 
     /// Allows an operation on a resource, given as its type and name.

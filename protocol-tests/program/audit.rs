@@ -7,7 +7,7 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
 };
 use kafka_protocol::messages::{self as m, TopicName};
-use kafka_protocol::protocol::{Encodable, HeaderVersion, Request};
+use kafka_protocol::protocol::{HeaderVersion, Request};
 use kraftd_core::records::audit::Audit;
 use serde_json::{Value, json};
 
@@ -39,27 +39,6 @@ fn config(on: (i8, &str), key: &str, value: Option<&str>) -> m::IncrementalAlter
 }
 
 impl Kraftd {
-    /// Sends a request as a broker does for a client at 10.0.0.7.
-    fn forward<R: Request + HeaderVersion>(&self, user: &str, version: i16, request: &R) {
-        let header = m::RequestHeader::default()
-            .with_request_api_key(R::KEY)
-            .with_request_api_version(version);
-        let mut data = Vec::new();
-        let header_version = R::header_version(version);
-        header.encode(&mut data, header_version).unwrap();
-        request.encode(&mut data, version).unwrap();
-        let mut principal = vec![0, 0];
-        let fields = m::DefaultPrincipalData::default()
-            .with_type("User".into())
-            .with_name(user.to_owned().into());
-        fields.encode(&mut principal, 0).unwrap();
-        let envelope = m::EnvelopeRequest::default()
-            .with_request_data(data.into())
-            .with_request_principal(Some(principal.into()))
-            .with_client_host_address(Bytes::from_static(&[10, 0, 0, 7]));
-        assert_eq!(self.call(0, &envelope).error_code, 0);
-    }
-
     /// The message of the next audit line, which must be about this API and the user `shop`.
     #[track_caller]
     fn next_change(&self, key: i16) -> String {

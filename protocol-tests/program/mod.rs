@@ -18,6 +18,7 @@ mod moves;
 mod newest_copy;
 mod observer;
 mod profiles;
+mod propagation;
 mod recorded_loss;
 mod recover;
 mod refusals;

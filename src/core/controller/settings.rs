@@ -64,6 +64,8 @@ pub struct Settings {
     pub policies: policies::Policies,
     /// `kraftd.audit.records`.
     pub has_audit_records: bool,
+    /// `kraftd.broker.propagation.wait.ms`; with 0, no response waits for the brokers.
+    pub propagation_wait_ms: u64,
     /// The wait of a doubtful election, unless `kraftd.election.compare.ms` has a dynamic value.
     pub compare_ms: u64,
     /// Limit of partition changes in one step. No key sets it; the simulation lowers it, so that a
@@ -133,6 +135,7 @@ impl Settings {
             authorizer: None,
             policies: policies::Policies::default(),
             has_audit_records: file.is_true("kraftd.audit.records"),
+            propagation_wait_ms: file.number("kraftd.broker.propagation.wait.ms"),
             compare_ms: file
                 .value(keys::COMPARE_MS)
                 .map_or(DEFAULT_COMPARE_MS, |_| file.number(keys::COMPARE_MS)),

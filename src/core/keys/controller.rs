@@ -237,6 +237,11 @@ pub(super) const KEYS: &[Key] = &[
         .about("Maximum wait for a broker to catch up; 0: no limit"),
     unset("leader.imbalance.election.max.per.run", Int).min(1)
         .about("Maximum leader changes per periodic election"),
+    // A broker forwards one request at a time, and a client repeats a request after 30 s in that
+    // queue. At the maximum, 100 queued writes still end before that.
+    key("kraftd.broker.propagation.wait.ms", Int, "25").range(0, 250)
+        .about("How long the response to an admin write waits at most for the brokers to have it; \
+            0: off"),
     key("kraftd.audit.records", Boolean, "false")
         .about("Record who made each admin change, and how, in the metadata log"),
     unset("kraftd.create.topic.policy.max.partitions", Int).min(1)

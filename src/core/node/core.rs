@@ -8,6 +8,7 @@ use super::interface::{Answer, Effect, Event, Parts, PeerAnswer, Published, Requ
 use super::leader::activation::Activation;
 use super::leader::audit::AuditLog;
 use super::leader::leading::Leading;
+use super::leader::propagation::Propagation;
 use super::leader::writer::Writer;
 use super::leadership::leadership_inputs;
 use super::load::incomplete::log_skipped;
@@ -45,6 +46,7 @@ pub struct Node {
     /// The soft state has them while this node is the active controller.
     pub(super) ports: PortProber,
     pub(super) audit: AuditLog,
+    pub(super) propagation: Propagation,
     /// Set if periodic work failed and ended the last leadership of this node: how often it was
     /// skipped since.
     pub(super) skipped_work: Option<u64>,
@@ -92,6 +94,7 @@ impl Node {
         Self {
             start_check: StartCheck::new(&first, parts.raft.log_end()),
             metadata: Metadata::new(first, parts.own_log, &parts.raft),
+            propagation: Propagation::new(parts.settings.propagation_wait_ms),
             raft: parts.raft,
             settings: parts.settings,
             disk: DiskQueue::new(),
@@ -183,6 +186,7 @@ impl Node {
         if !self.disk.is_writing() || self.raft.has_stream_of_writes(now.instant) {
             self.propose_after_linger(now, effects);
         }
+        self.release_propagated_replies(now, effects);
     }
 
     fn request_received(
@@ -223,12 +227,20 @@ impl Node {
         };
         self.leading.note_fetch(&request, now);
         self.vitals.note_request(&request);
+        let fetcher = match &request {
+            raft::Request::Fetch(fetch) => Some(fetch.replica.id),
+            _ => None,
+        };
+
         let input = Input::Request {
             ticket,
             listener,
             request,
         };
         self.drive(now, input, effects);
+        if let Some(id) = fetcher {
+            self.propagation.on_fetch(now.instant, id, &self.raft);
+        }
     }
 
     /// A broker fetches like a new voter, and the endpoint in the request may be that of any
@@ -298,6 +310,7 @@ impl Node {
             .min(self.snapshots.next_check())
             .min(self.registrar.deadline())
             .min(writer.map_or(Instant::NEVER, Writer::deadline))
+            .min(self.propagation.deadline())
             .min(periodic)
     }
 

@@ -9,10 +9,11 @@
 //! * The active controller *decides* on the working image, *replays* the records on it, and
 //!   *proposes* them to raft, with those of other requests in one batch. Each reply waits until its
 //!   records are committed. A reply without records waits for all uncommitted ones, because the
-//!   decision depends on them.
+//!   decision depends on them. The reply to a forwarded admin write then waits for the brokers
+//!   (`leader/propagation.rs`).
 //! * Other nodes replay committed batches: from memory, or from the log on disk.
-//! * After a loss of leadership the node returns to the committed image, and all waiting replies
-//!   fail with NOT_CONTROLLER.
+//! * After a loss of leadership the node returns to the committed image, and all replies that wait
+//!   for a commit fail with NOT_CONTROLLER.
 //! * Every controller registers itself with the active one, like in Kafka.
 //! * A request with invalid records fails. If periodic work creates invalid records, the node
 //!   resigns; if that happens again, it skips the work.

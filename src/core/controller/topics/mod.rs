@@ -8,7 +8,7 @@ pub(crate) mod leftovers;
 pub(crate) mod mutation_quota;
 pub(super) mod new_partitions;
 pub(crate) mod placement;
-pub(super) mod protection;
+pub(crate) mod protection;
 #[cfg(test)]
 mod tests;
 pub(super) mod topic_config_cache;

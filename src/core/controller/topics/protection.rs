@@ -20,6 +20,11 @@ const INTERNAL: [&str; 4] = [
     "__remote_log_metadata",
 ];
 
+/// Whether brokers create this topic for their own use.
+pub(crate) fn is_internal(topic: &str) -> bool {
+    INTERNAL.contains(&topic)
+}
+
 fn violation(message: String) -> Result<(), ApiError> {
     Err(ApiError::new(ErrorCode::PolicyViolation, message))
 }
@@ -79,7 +84,7 @@ impl<'a> Limits<'a> {
         topic: &str,
         lists: impl ExactSizeIterator<Item = &'b [i32]>,
     ) -> Result<(), ApiError> {
-        let (total, is_exempt) = (self.partitions + lists.len(), INTERNAL.contains(&topic));
+        let (total, is_exempt) = (self.partitions + lists.len(), is_internal(topic));
         if let Some(max) = self.partitions_max.filter(|max| total > *max && !is_exempt) {
             return violation(format!(
                 "The cluster would have {total} partitions, but {PARTITIONS_MAX} is {max}."
@@ -157,7 +162,7 @@ impl<'a> Limits<'a> {
         };
         let removed = || old.kept_replicas().filter(|id| !target.contains(id));
         let is_drain = added().count() <= removed().filter(|id| drained.contains(id)).count();
-        self.add_replicas(added(), is_drain || INTERNAL.contains(&topic))?;
+        self.add_replicas(added(), is_drain || is_internal(topic))?;
         for id in removed() {
             self.replicas.insert(id, self.count(id).saturating_sub(1));
         }

@@ -231,6 +231,7 @@ impl Node {
             waiting = writer.abandon(&mut self.metadata);
             self.skipped_work = None;
         }
+        self.propagation.release_all(effects);
         self.disk.cancel_fetches(effects);
         for ticket in waiting.into_iter().chain(unfinished) {
             effects.push(Effect::controller_reply(ticket, Err(self.not_controller())));

@@ -7,6 +7,8 @@ mod batching;
 mod deferred;
 mod forks;
 pub(super) mod leading;
+pub(super) mod propagation;
+mod replies;
 pub(super) mod writer;
 
 use self::leading::Leading;
@@ -66,9 +68,11 @@ impl Node {
         if let Err(error) = self.check_load(now, &meta, &request) {
             return effects.push(Effect::controller_reply(ticket, Err(error)));
         }
+        self.propagation.on_request(ticket, &meta.context, &request);
+
         // Without a result, the request continues in further steps.
         if let Some(result) = self.decide(now, meta, request, effects).transpose() {
-            self.reply(ticket, result, effects);
+            self.reply(now, ticket, result, effects);
         }
     }
 
@@ -120,19 +124,6 @@ impl Node {
                 |id| format!("The active controller appears to be node {id}."),
             ),
         )
-    }
-
-    fn reply(
-        &mut self,
-        ticket: Ticket,
-        result: Result<Reply, ApiError>,
-        effects: &mut Vec<Effect>,
-    ) {
-        let is_deposed = matches!(&result, Err(error) if error.code == ErrorCode::NotController);
-        match self.leading.writer_mut() {
-            Some(writer) if !is_deposed => writer.reply(ticket, result, effects),
-            _ => effects.push(Effect::controller_reply(ticket, result)),
-        }
     }
 
     /// Rejects a request that waited too long, or while too much work is uncommitted.
@@ -225,6 +216,9 @@ impl Node {
             if !validate_only {
                 self.upgrade_kraft_version(now, level, origin.as_ref(), effects);
             }
+        }
+        if !records.is_empty() {
+            self.propagation.on_records(meta.ticket);
         }
         let appended = self.append(now, records, atomic, origin.as_ref(), effects);
         self.restore_on_error(appended, before)?;
@@ -428,18 +422,22 @@ impl Node {
         let Some(step) = self.with_soft(now, works::step) else {
             return;
         };
+        if !step.records.is_empty() {
+            self.propagation.on_records(step.ticket);
+        }
         let origin = self.audit.unfinished.remove(&step.ticket);
         let appended = self.append(now, step.records, false, origin.as_ref(), effects);
         let result = self.restore_on_error(appended, step.before);
         if let Some(origin) = origin.filter(|_| step.answer.is_none() && result.is_ok()) {
             self.audit.unfinished.insert(step.ticket, origin);
         }
-        self.work_continued(step.ticket, step.answer, result, effects);
+        self.work_continued(now, step.ticket, step.answer, result, effects);
     }
 
     /// Replies after the last step, or after a step that cannot be written.
     pub(super) fn work_continued(
         &mut self,
+        now: Now,
         ticket: Ticket,
         reply: Option<Result<Reply, ApiError>>,
         appended: Result<(), ApiError>,
@@ -459,7 +457,7 @@ impl Node {
         };
         let code = result.as_ref().err().map(|error| error.code);
         tracing::debug!(?code, "The last step of a request ends");
-        self.reply(ticket, result, effects);
+        self.reply(now, ticket, result, effects);
     }
 }
 

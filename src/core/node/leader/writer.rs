@@ -6,7 +6,6 @@ use super::deferred::Deferred;
 use super::forks::{Fork, Forks};
 use crate::controller::Reply;
 use crate::image::replayer::BadRecord;
-use crate::node::interface::Effect;
 use crate::node::load::replayer::NodeImage;
 use crate::node::metadata::Metadata;
 use crate::raft::Proposal;
@@ -21,6 +20,9 @@ const SHARED_BYTES_MAX: usize = 64 << 10;
 /// How long decisions may wait for a write of the log. The other voters can commit them even if
 /// this node's disk is slow.
 pub(in crate::node) const BATCH_WAIT_MS_MAX: u64 = 5;
+
+/// The result of a request that has not been sent yet.
+pub(super) type DecidedReply = (Ticket, Result<Reply, ApiError>);
 
 /// It exists only while this node appends records, so nothing in it outlives a leadership.
 pub(in crate::node) struct Writer {
@@ -150,16 +152,14 @@ impl Writer {
     }
 
     /// A decision, even an error, depends on the uncommitted records: its reply waits for them.
-    pub(super) fn reply(
-        &mut self,
-        ticket: Ticket,
-        result: Result<Reply, ApiError>,
-        effects: &mut Vec<Effect>,
-    ) {
-        match self.open_end().or_else(|| self.forks.end()) {
-            Some(end) => self.deferred.push(end, ticket, result),
-            None => effects.push(Effect::controller_reply(ticket, result)),
-        }
+    /// Returns the reply if all records are committed.
+    pub(super) fn defer(&mut self, reply: DecidedReply) -> Option<DecidedReply> {
+        let Some(end) = self.open_end().or_else(|| self.forks.end()) else {
+            return Some(reply);
+        };
+        let (ticket, result) = reply;
+        self.deferred.push(end, ticket, result);
+        None
     }
 
     /// See [`Forks::commit`].
@@ -172,11 +172,9 @@ impl Writer {
         self.forks.commit(end, now, latency_ms)
     }
 
-    /// The records below `end` are committed and published.
-    pub(in crate::node) fn release_replies(&mut self, end: Offset, effects: &mut Vec<Effect>) {
-        while let Some((ticket, result)) = self.deferred.pop(end) {
-            effects.push(Effect::controller_reply(ticket, result));
-        }
+    /// Removes the next reply that depends only on the records below `end`.
+    pub(super) fn pop_committed(&mut self, end: Offset) -> Option<DecidedReply> {
+        self.deferred.pop(end)
     }
 
     /// The first offset that raft does not have, if there is an open batch.

@@ -96,9 +96,7 @@ impl Node {
         committed.pass_control_batches(end);
         self.publish(committed, effects);
         self.snapshot_if_due(now, effects);
-        if let Some(writer) = self.leading.writer_mut() {
-            writer.release_replies(end, effects);
-        }
+        self.release_committed_replies(now, end, effects);
         self.register_self(now, effects);
     }
 

@@ -26,6 +26,8 @@ pub struct Counters {
     pub timed_out_heartbeats: u64,
     /// Brokers that this node has fenced at once, because they had crashed.
     pub crashed_brokers: u64,
+    /// Responses to admin writes that have reached the limit of their wait for the brokers.
+    pub propagation_timeouts: u64,
     /// Partition leaders that this node has elected after a comparison.
     pub comparisons: ComparisonCounts,
     /// Partition leaders that any controller elected from outside of ISR and ELR.

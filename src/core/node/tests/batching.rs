@@ -240,9 +240,10 @@ fn request_with_a_failed_step_gets_an_error() {
     assert!(!bench.is_answered(ticket), "more steps");
     let fault = ApiError::new(ErrorCode::UnknownServerError, "no sense".to_owned());
     let mut effects = Vec::new();
+    let now = bench.now();
     bench
         .node
-        .work_continued(ticket, None, Err(fault.clone()), &mut effects);
+        .work_continued(now, ticket, None, Err(fault.clone()), &mut effects);
     bench.take(effects);
     assert_eq!(bench.reply(ticket).as_ref().unwrap_err(), &fault);
     for _ in 0..20 {

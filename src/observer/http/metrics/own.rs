@@ -87,6 +87,11 @@ fn node(out: &mut Text, facts: &Facts) {
         "Crashed brokers that this node fenced before their session timeout",
     )
     .set(status.counters.crashed_brokers);
+    out.metric(
+        "broker_propagation_timeouts_total",
+        "Admin writes that a broker had not fetched within kraftd.broker.propagation.wait.ms",
+    )
+    .set(status.counters.propagation_timeouts);
     comparisons(out, status);
     let demoted = facts.seen.subject().demoted().ids().count();
     out.metric(

@@ -1,0 +1,67 @@
+//! When the reply to a decided request leaves: after the commit of the records on which it depends
+//! (`deferred.rs`), and for a forwarded write, after the brokers have it (`propagation.rs`).
+
+use crate::controller::Reply;
+use crate::node::core::Node;
+use crate::node::interface::Effect;
+use crate::types::{ApiError, ErrorCode, Now, Offset, Ticket};
+
+impl Node {
+    /// Sends the result of a request, or lets it wait.
+    pub(super) fn reply(
+        &mut self,
+        now: Now,
+        ticket: Ticket,
+        result: Result<Reply, ApiError>,
+        effects: &mut Vec<Effect>,
+    ) {
+        let is_deposed = matches!(&result, Err(error) if error.code == ErrorCode::NotController);
+        let committed = match self.leading.writer_mut() {
+            Some(writer) if !is_deposed => writer.defer((ticket, result)),
+            _ => Some((ticket, result)),
+        };
+
+        if let Some(reply) = committed {
+            let published = self.metadata.published();
+            self.propagation
+                .respond(now.instant, reply, published, effects);
+        }
+    }
+
+    /// The records below `end` are committed and published.
+    pub(in crate::node) fn release_committed_replies(
+        &mut self,
+        now: Now,
+        end: Offset,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Some(writer) = self.leading.writer_mut() else {
+            return;
+        };
+        let published = self.metadata.published();
+
+        self.propagation.on_commit(now.instant, published);
+        while let Some(reply) = writer.pop_committed(end) {
+            self.propagation
+                .respond(now.instant, reply, published, effects);
+        }
+    }
+
+    /// The replies that wait for the brokers. The simulation checks them at their commit.
+    pub fn held_replies(&self) -> impl Iterator<Item = (Ticket, &Result<Reply, ApiError>)> {
+        let held = self.propagation.held();
+        held.map(|(ticket, result)| (*ticket, result))
+    }
+
+    /// Sends the replies that have waited long enough for the brokers.
+    pub(in crate::node) fn release_propagated_replies(
+        &mut self,
+        now: Now,
+        effects: &mut Vec<Effect>,
+    ) {
+        let image = &self.metadata.published().image;
+        self.counters.propagation_timeouts +=
+            self.propagation
+                .release_due(now.instant, image, &self.raft, effects);
+    }
+}
