@@ -5,14 +5,16 @@ import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.Callable;
+import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
-import java.util.concurrent.atomic.AtomicReference;
 import org.apache.kafka.common.record.internal.MemoryRecords;
 
 /**
  * A thousand brokers, each on its own connection, send heartbeats: at the default rate (500 a
- * second in all), then as fast as a few clients can. At last they only fetch the idle log.
+ * second in all), then as fast as a few clients can. Then they only fetch the idle log. At last
+ * they fetch, half of them like Kafka 3.9, while one forwards five admin writes a second.
  *
  * <p>Expected: at the default rate each heartbeat wakes one thread. That, a read and a write take
  * 15 to 20 us, the decision less than 1 us. Concurrent heartbeats share the wake-up: 6 us each, so
@@ -20,10 +22,14 @@ import org.apache.kafka.common.record.internal.MemoryRecords;
  */
 final class ManyBrokers {
     private static final int BROKERS = 1_000;
+    /** Above the controller's id, because the leader ignores a fetch with its own. */
+    private static final int FIRST_ID = 1_000;
     private static final int SECONDS = Integer.getInteger("seconds", 10);
     private static final long PERIOD = TimeUnit.SECONDS.toNanos(2);
     /** Each has its share of the connections. */
     private static final int CLIENTS = 8;
+    /** Slow enough that each broker fetches each write on its own, whenever the response leaves. */
+    private static final long WRITE_PERIOD = TimeUnit.MILLISECONDS.toNanos(200);
 
     private final Servers.Paths paths;
 
@@ -52,11 +58,14 @@ final class ManyBrokers {
         rows.add(new Row("fetchers.responses", "1/s", "2000", kraftd[2].rate, java[2].rate));
         rows.add(new Row("fetchers.cpu", "% of a core", "5", kraftd[2].cpuUs / 1e4,
             java[2].cpuUs / 1e4));
+        rows.add(new Row("fetchers.write.p50", "ms", "", kraftd[3].p50, java[3].p50));
+        rows.add(new Row("fetchers.write.cpu", "ms", "", kraftd[3].cpuUs / 1e3,
+            java[3].cpuUs / 1e3));
     }
 
     private Figures[] one(Servers.Kind kind) throws Exception {
         if (!Servers.kinds().contains(kind)) {
-            return new Figures[] {Figures.NONE, Figures.NONE, Figures.NONE};
+            return new Figures[] {Figures.NONE, Figures.NONE, Figures.NONE, Figures.NONE};
         }
         try (Servers servers = new Servers(paths, kind, "broker.session.timeout.ms=3600000");
                 ServerSocket listener = listen()) {
@@ -68,11 +77,11 @@ final class ManyBrokers {
             Clients.together(CLIENTS, client -> {
                 for (int n = next.getAndIncrement(); n < BROKERS; n = next.getAndIncrement()) {
                     connections[n] = new Connection(servers.port);
-                    epochs[n] = Requests.addBroker(connections[n], Servers.CLUSTER, n + 1,
+                    epochs[n] = Requests.addBroker(connections[n], Servers.CLUSTER, n + FIRST_ID,
                         listener.getLocalPort());
                 }
             });
-            Figures[] figures = new Figures[3];
+            Figures[] figures = new Figures[4];
             for (int i = 0; i < kind.warmUpSeconds(); i += SECONDS) {
                 beat(controller, connections, epochs, 0);
             }
@@ -82,6 +91,7 @@ final class ManyBrokers {
                 System.err.println("  " + kind + ": " + figures[i]);
             }
             figures[2] = fetch(controller, connections);
+            figures[3] = forward(controller, servers.port, connections);
             for (Connection connection : connections) {
                 connection.close();
             }
@@ -106,22 +116,58 @@ final class ManyBrokers {
 
     /** The responses and the CPU time in a second, after as long a warm-up. */
     private static Figures fetch(Process controller, Connection[] connections) throws Exception {
-        var quorum = Requests.quorum(connections[0]);
         AtomicInteger responses = new AtomicInteger();
-        AtomicReference<Figures> result = new AtomicReference<>();
+        return whileFetching(connections, 0, responses, () -> {
+            TimeUnit.SECONDS.sleep(SECONDS);
+            double cpu = Usage.of(controller).cpuMs();
+            responses.set(0);
+            TimeUnit.SECONDS.sleep(SECONDS);
+            return new Figures(responses.get() / (double) SECONDS, Double.NaN, Double.NaN,
+                (Usage.of(controller).cpuMs() - cpu) * 1e3 / SECONDS);
+        });
+    }
+
+    /** The time of a write in an Envelope and the CPU time for each, after as long a warm-up. */
+    private static Figures forward(Process controller, int port, Connection[] connections)
+            throws Exception {
+        return whileFetching(connections, BROKERS / 2, new AtomicInteger(), () -> {
+            try (Connection connection = new Connection(port)) {
+                forwardWrites(connection);
+                double cpu = Usage.of(controller).cpuMs();
+                double[] took = forwardWrites(connection);
+                return new Figures(Double.NaN, Stats.median(took), Double.NaN,
+                    (Usage.of(controller).cpuMs() - cpu) * 1e3 / took.length);
+            }
+        });
+    }
+
+    /** Returns the time of each write in ms. */
+    private static double[] forwardWrites(Connection connection) throws Exception {
+        double[] took = new double[(int) (TimeUnit.SECONDS.toNanos(SECONDS) / WRITE_PERIOD)];
+        for (int i = 0; i < took.length; i++) {
+            long sent = System.nanoTime();
+            Requests.forwardWrite(connection, 3 + i % 2);
+            took[i] = (System.nanoTime() - sent) / 1e6;
+            TimeUnit.NANOSECONDS.sleep(sent + WRITE_PERIOD - System.nanoTime());
+        }
+        return took;
+    }
+
+    /** All brokers follow the log during the measurement; the first {@code old} like Kafka 3.9. */
+    private static Figures whileFetching(Connection[] connections, int old,
+            AtomicInteger responses, Callable<Figures> measurement) throws Exception {
+        var quorum = Requests.quorum(connections[0]);
+        FutureTask<Figures> result = new FutureTask<>(measurement);
         Clients.together(BROKERS + 1, client -> {
             if (client == BROKERS) {
-                TimeUnit.SECONDS.sleep(SECONDS);
-                double cpu = Usage.of(controller).cpuMs();
-                responses.set(0);
-                TimeUnit.SECONDS.sleep(SECONDS);
-                result.set(new Figures(responses.get() / (double) SECONDS, Double.NaN, Double.NaN,
-                    (Usage.of(controller).cpuMs() - cpu) * 1e3 / SECONDS));
+                result.run();
+                return;
             }
+            short version = client < old ? Requests.FETCH_OF_3_9 : Requests.FETCH_OF_4_4;
             int epoch = quorum.leaderEpoch();
             long next = quorum.highWatermark();
-            for (long committed = next; result.get() == null; responses.incrementAndGet()) {
-                var fetched = Requests.fetch(connections[client], 1_000 + client, epoch,
+            for (long committed = next; !result.isDone(); responses.incrementAndGet()) {
+                var fetched = Requests.fetch(connections[client], client + FIRST_ID, version, epoch,
                     new Requests.Position(next, epoch, committed), 500, 1 << 20);
                 for (var batch : ((MemoryRecords) fetched.records()).batches()) {
                     next = batch.nextOffset();
@@ -159,7 +205,7 @@ final class ManyBrokers {
                     return;
                 }
                 int broker = client * share + i % share;
-                Requests.heartbeat(connections[broker], broker + 1, epochs[broker], false);
+                Requests.heartbeat(connections[broker], broker + FIRST_ID, epochs[broker], false);
                 mine.add((System.nanoTime() - now) / 1e6);
             }
         });

@@ -119,10 +119,17 @@ final class Quorum implements AutoCloseable {
 
     /** Sends a signal to a node's process. */
     void signal(int node, String name) throws Exception {
-        Process kill = new ProcessBuilder("kill", "-" + name, "" + running[node].pid()).start();
-        if (kill.waitFor() != 0) {
-            throw new IllegalStateException("cannot send SIG" + name + " to node " + (node + 1));
-        }
+        Servers.signal(running[node], name);
+    }
+
+    /** Formats a broker of this quorum, in the quorum's directory. */
+    JavaBroker formatBroker(int id, List<String> settings) throws Exception {
+        return new JavaBroker(paths, dir, id, addresses(), settings);
+    }
+
+    /** Starts a broker, which closing the quorum kills. */
+    void start(JavaBroker broker, String... flags) throws IOException {
+        all.add(broker.start(flags));
     }
 
     /** The index of the leader, or -1. */

@@ -32,6 +32,9 @@ import org.apache.kafka.server.common.MetadataVersion;
 final class Requests {
     /** The id of the simulated broker, where one is enough. */
     static final int BROKER = 7;
+    /** The versions of Fetch that brokers of 3.9 and 4.4 send. Only 18 has the high watermark. */
+    static final short FETCH_OF_3_9 = 17;
+    static final short FETCH_OF_4_4 = 18;
 
     private Requests() {}
 
@@ -42,15 +45,27 @@ final class Requests {
 
     /** Sets a default of all brokers. Returns whether it was committed. */
     static boolean setDefault(Connection connection, String key, String value) throws IOException {
+        var response =
+            (IncrementalAlterConfigsResponseData) connection.call(brokerDefault(key, value));
+        return response.responses().size() == 1
+            && response.responses().get(0).errorCode() == Errors.NONE.code();
+    }
+
+    /** Writes one record with a request in an Envelope. */
+    static void forwardWrite(Connection connection, int value) throws IOException {
+        var response = (IncrementalAlterConfigsResponseData) connection.forward(
+            brokerDefault("log.cleaner.threads", Integer.toString(value)));
+        check("IncrementalAlterConfigs", response.responses().get(0).errorCode());
+    }
+
+    private static IncrementalAlterConfigsRequestData brokerDefault(String key, String value) {
         IncrementalAlterConfigsRequestData request = new IncrementalAlterConfigsRequestData();
         var brokers = new IncrementalAlterConfigsRequestData.AlterConfigsResource()
             .setResourceType((byte) 4).setResourceName("");
         brokers.configs().add(new IncrementalAlterConfigsRequestData.AlterableConfig()
             .setName(key).setConfigOperation((byte) 0).setValue(value));
         request.resources().add(brokers);
-        var response = (IncrementalAlterConfigsResponseData) connection.call(request);
-        return response.responses().size() == 1
-            && response.responses().get(0).errorCode() == Errors.NONE.code();
+        return request;
     }
 
     /** Sets one key of each of several groups. */
@@ -198,10 +213,10 @@ final class Requests {
     /** Fetches the metadata log as an observer. */
     static FetchResponseData.PartitionData fetch(Connection connection, int leaderEpoch,
             Position from, int waitMs, int bytes) throws IOException {
-        return fetch(connection, 9_999, leaderEpoch, from, waitMs, bytes);
+        return fetch(connection, 9_999, FETCH_OF_4_4, leaderEpoch, from, waitMs, bytes);
     }
 
-    static FetchResponseData.PartitionData fetch(Connection connection, int replica,
+    static FetchResponseData.PartitionData fetch(Connection connection, int replica, short version,
             int leaderEpoch, Position from, int waitMs, int bytes) throws IOException {
         FetchRequestData request = new FetchRequestData().setMaxWaitMs(waitMs).setMinBytes(0)
             .setMaxBytes(bytes)
@@ -212,7 +227,7 @@ final class Requests {
                     .setCurrentLeaderEpoch(leaderEpoch).setFetchOffset(from.next())
                     .setLastFetchedEpoch(from.epoch()).setPartitionMaxBytes(bytes)
                     .setHighWatermark(from.committed()))));
-        var response = (FetchResponseData) connection.call(request);
+        var response = (FetchResponseData) connection.call(request, version);
         check("Fetch", response.errorCode());
         var partition = response.responses().get(0).partitions().get(0);
         check("Fetch", partition.errorCode());
@@ -224,7 +239,7 @@ final class Requests {
             .setMinSupportedVersion(min).setMaxSupportedVersion(max);
     }
 
-    private static void check(String what, short code) {
+    static void check(String what, short code) {
         if (code != Errors.NONE.code()) {
             throw new IllegalStateException(what + ": " + Errors.forCode(code));
         }

@@ -156,18 +156,11 @@ final class Servers implements AutoCloseable {
     /** The same beside other controllers, with more settings. Returns the broker's port. */
     int startBroker(String controllers, String... more) throws Exception {
         int own = freePort();
-        Files.write(config("broker"), List.of("process.roles=broker", "node.id=20",
-            "controller.listener.names=CONTROLLER", "listeners=PLAINTEXT://localhost:" + own,
-            "controller.quorum.bootstrap.servers=" + controllers,
-            "log.dirs=" + dir.resolve("broker"), String.join("\n", more)));
-        run(java("tools", List.of("-Xmx128m"), "kafka.tools.StorageTool", "format",
-            "-c", config("broker").toString(), "-t", CLUSTER));
-        Process broker = start("broker", java("server",
-            List.of("-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"),
-            "kafka.Kafka", config("broker").toString()));
-        Path log = dir.resolve("broker.log");
-        await("the broker starts", broker, 100,
-            () -> Files.readString(log).contains("Kafka Server started") ? true : null);
+        List<String> settings = new ArrayList<>(List.of("listeners=PLAINTEXT://localhost:" + own));
+        settings.addAll(List.of(more));
+        JavaBroker broker = new JavaBroker(paths, dir, 20, controllers, settings);
+        processes.add(broker.start());
+        broker.awaitStarted();
         return own;
     }
 
@@ -259,6 +252,13 @@ final class Servers implements AutoCloseable {
             .redirectOutput(log.toFile()).start();
         if (process.waitFor() != 0) {
             throw new IllegalStateException(command + ":\n" + Files.readString(log));
+        }
+    }
+
+    static void signal(Process process, String name) throws Exception {
+        Process kill = new ProcessBuilder("kill", "-" + name, "" + process.pid()).start();
+        if (kill.waitFor() != 0) {
+            throw new IllegalStateException("cannot send SIG" + name + " to " + process.pid());
         }
     }
 

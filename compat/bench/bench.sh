@@ -7,6 +7,7 @@
 #                           handshakes (new connections with TLS, and with a SCRAM login),
 #                           leaders (the last new leader, with 30 and 300 brokers),
 #                           pages (the status page around the failure of a broker),
+#                           reads (a client reads its own admin write at a real broker),
 #                           watch (the cost of looking for sick brokers),
 #                           large (300 brokers, ACLs, HTTP, the start and the shutdown guard)
 #   SCALE="10000 100000 1000000"        partitions of the large clusters; without it failover runs
