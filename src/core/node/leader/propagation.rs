@@ -5,7 +5,7 @@
 //!
 //! 1. It waits until the next fetch of each active broker shows that the broker has received the
 //!    commit.
-//! 2. It waits [`APPLY_MS`] more. Another thread of the broker applies the records, and no request
+//! 2. It waits [`apply_ms`] more. Another thread of the broker applies the records, and no request
 //!    shows when it is done.
 //!
 //! `kraftd.broker.propagation.wait.ms` limits both together, and so also the number of responses
@@ -22,12 +22,18 @@ use crate::node::interface::{Effect, Published};
 use crate::raft::Raft;
 use crate::types::{Instant, NodeId, Offset, Ticket};
 
-/// The time for the brokers to apply records that they have received.
-pub(in crate::node) const APPLY_MS: u64 = 5;
+/// With this time to apply a commit, brokers on a fully loaded machine have missed no read.
+const APPLY_MS_MAX: u64 = 20;
 
 /// A late broker is awaited again after it has received this many commits in a row within the
 /// limit. Fewer would let a broker that is often slow delay many writes.
 pub(in crate::node) const TIMELY_COMMITS_MIN: u32 = 3;
+
+/// The time for the brokers to apply records that they have received. It grows with the limit,
+/// because a busy broker is slow in both stages, and an operator raises the limit for such brokers.
+fn apply_ms(limit_ms: u64) -> u64 {
+    (limit_ms / 3).min(APPLY_MS_MAX)
+}
 
 /// The responses to the writes of one commit.
 struct HeldResponses {
@@ -184,7 +190,7 @@ impl Propagation {
                 self.mark_late(&held.brokers);
                 timeouts += held.responses.len() as u64;
             }
-            held.deadline = held.deadline.min(now.plus_ms(APPLY_MS));
+            held.deadline = held.deadline.min(now.plus_ms(apply_ms(self.limit_ms)));
             self.applying.push_back(held);
         }
 

@@ -6,10 +6,13 @@ use kafka_protocol::messages::{
 };
 
 use super::*;
-use crate::node::leader::propagation::{APPLY_MS, TIMELY_COMMITS_MIN};
+use crate::node::leader::propagation::{Propagation, TIMELY_COMMITS_MIN};
 
 /// The default of `kraftd.broker.propagation.wait.ms`.
 const LIMIT_MS: u64 = 25;
+
+/// The time that the brokers get to apply a commit, with that limit.
+const APPLY_MS: u64 = 8;
 
 /// What a Fetch before Kafka 4.1 has in place of a high watermark.
 const NOT_SENT: i64 = i64::MAX;
@@ -216,9 +219,20 @@ fn only_a_forwarded_admin_request_with_records_waits() {
 #[test]
 fn limit_of_zero_turns_the_wait_off() {
     let (mut bench, _) = Bench::with_broker();
-    bench.node.propagation = leader::propagation::Propagation::new(0);
+    bench.node.propagation = Propagation::new(0);
     let ticket = bench.forward_new_topic();
     assert!(bench.is_created(ticket));
+}
+
+#[test]
+fn higher_limit_gives_the_brokers_more_time_to_apply() {
+    for (limit_ms, expected_ms) in [(45, 15), (100, 20), (250, 20)] {
+        let (mut bench, _) = Bench::with_broker();
+        bench.node.propagation = Propagation::new(limit_ms);
+        let ticket = bench.forward_new_topic();
+        bench.confirm(2);
+        assert_eq!(bench.wait_for(ticket), expected_ms);
+    }
 }
 
 #[test]
