@@ -296,6 +296,12 @@ impl Config {
             self.snapshots.bytes_between = 6_000;
             self.snapshots.retention.bytes_max = Some(0);
         }
+        if edge == Edge::OwnWrites {
+            // The script counts the waits that reach the limit, so it alone makes a broker late.
+            self.network.delay = Span(0, 2);
+            (self.network.lost, self.network.late) = (Chance(0), Chance(0));
+            self.wake_late = Span(0, 1);
+        }
         if edge == Edge::UnawareVoter {
             (self.voters, self.observers, self.listed) = (2, 1, 3);
             self.setups = vec![self.setups[0]; 3];

@@ -1,12 +1,12 @@
 //! The scripts of `world/edges.rs`, `world/comparisons.rs`, `world/interruptions.rs`,
-//! `world/power_cuts.rs` and `world/ward.rs`.
+//! `world/power_cuts.rs`, `world/propagation.rs` and `world/ward.rs`.
 
 /// Earlier seeds have no sick brokers, and `kraftd.sick.broker.action=off`.
 pub(crate) const FIRST_AILING_SEED: u64 = 2_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Edge {
-    // The first seven are not in `ALL`, so that the other scripts keep their numbers.
+    // The first eight are not in `ALL`, so that the other scripts keep their numbers.
     SecondProcess,
     LargeDeletion,
     OptOut,
@@ -14,6 +14,7 @@ pub(crate) enum Edge {
     Interrupted(Interrupted),
     WholePowerCut,
     UnawareVoter,
+    OwnWrites,
     RepeatedRegistration,
     DoubtedSnapshot,
     FarHungLeader,
@@ -151,6 +152,7 @@ impl Edge {
             Self::UnawareVoter => {
                 "a voter that has missed its addition helps to replace the leader"
             }
+            Self::OwnWrites => "a client reads its own write, and a bad broker delays only one",
             Self::DoubtedSnapshot => "a voter that doubts its snapshot keeps its vote",
             Self::FarHungLeader => "a leader with a hung disk and a long link hands over",
             Self::AfterUncleanElection => "the ELR protects again after an unclean election",
@@ -191,6 +193,7 @@ impl Edge {
                 | Self::OptOut
                 | Self::PastRuns
                 | Self::WholePowerCut
+                | Self::OwnWrites
                 | Self::AfterUncleanElection
                 | Self::Comparison(_)
                 | Self::Ward(_)

@@ -91,6 +91,8 @@ pub(crate) struct Broker {
     pub health: Health,
     /// When it last got new metadata.
     pub fetched_at: u64,
+    /// Its distance from the controllers: each response takes this much longer.
+    pub round_trip_ms: u64,
 }
 
 /// What lasts until an operator acts.
@@ -132,6 +134,7 @@ impl Broker {
             troubles: Troubles::default(),
             health: Health::default(),
             fetched_at: 0,
+            round_trip_ms: 0,
         }
     }
 

@@ -12,6 +12,13 @@ use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, ReplicaKey};
 use crate::journal::Journal;
 use crate::laws::Laws;
 
+/// A Fetch has the sender's high watermark from Kafka 4.1 on.
+#[derive(Clone, Copy)]
+pub(crate) enum FetchVersion {
+    WithHighWatermark,
+    Older,
+}
+
 #[derive(Default)]
 pub(crate) struct Metadata {
     log: Journal,
@@ -27,7 +34,12 @@ pub(crate) struct Metadata {
 }
 
 impl Metadata {
-    pub(crate) fn request(&self, replica: ReplicaKey) -> Request {
+    /// The end of its log, and of the committed records in it.
+    pub(crate) fn position(&self) -> (Offset, Offset) {
+        (self.log.end(), self.applied)
+    }
+
+    pub(crate) fn request(&self, replica: ReplicaKey, version: FetchVersion) -> Request {
         match &self.download {
             Some((id, bytes)) => Request::FetchSnapshot(FetchSnapshotRequest {
                 cluster_id: None,
@@ -43,7 +55,10 @@ impl Metadata {
                 current_leader_epoch: self.epoch.0,
                 fetch_offset: self.log.end().0,
                 last_fetched_epoch: self.log.last().epoch.0,
-                high_watermark: self.applied.0,
+                high_watermark: match version {
+                    FetchVersion::WithHighWatermark => self.applied.0,
+                    FetchVersion::Older => i64::MAX,
+                },
                 max_wait_ms: 500,
                 max_bytes: 1 << 20,
                 declines_leadership: false,

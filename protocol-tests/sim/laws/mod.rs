@@ -28,6 +28,7 @@ pub(crate) mod only_sick_listed;
 pub(crate) mod overrulings_proven;
 pub(crate) mod replacements_noticed;
 pub(crate) mod replies_true;
+pub(crate) mod responses_held;
 pub(crate) mod runs_apart;
 pub(crate) mod settings_kept;
 pub(crate) mod shutdowns_guarded;

@@ -196,7 +196,10 @@ impl World {
         let call = match (channel, broker.metadata.leader) {
             (Channel::Metadata, leader) => {
                 let (id, directory) = (NodeId(broker.id), broker.directories[0]);
-                let request = broker.metadata.request(ReplicaKey { id, directory });
+                let version = self.forwarding.fetch_version(at);
+                let request = broker
+                    .metadata
+                    .request(ReplicaKey { id, directory }, version);
                 let any = || self.rng.brokers.below(self.config.listed as u64) as usize;
                 let (to, listener) = (leader.unwrap_or_else(any), LISTENER.into());
                 let request = node::Request::Raft { listener, request };
@@ -264,6 +267,7 @@ impl World {
         let is_idle = channel == Channel::Lifecycle && session.stage == Stage::Running;
         connection.free_at = self.now + u64::from(is_idle) * self.settings.heartbeat_interval_ms;
         let (applied, epoch) = (broker.metadata.applied, session.epoch);
+        let position = broker.metadata.position();
         let mut outcome = Outcome::Nothing;
         match answer {
             Some(Answer::Raft(Response::Fetch(response))) => {
@@ -285,6 +289,12 @@ impl World {
         if broker.metadata.applied > applied || outcome == Outcome::CaughtUp {
             broker.fetched_at = self.now;
             broker.apply_image(&mut self.rng.brokers, self.now);
+        }
+
+        // A response without news could repeat for ever, so only the next tick follows it.
+        let has_news = broker.metadata.position() > position;
+        if self.forwarding.is_on && has_news && !broker.health.has(Ailment::Paused) {
+            self.send_due(at, Channel::Metadata);
         }
         match outcome {
             Outcome::MayStop => {

@@ -138,7 +138,11 @@ impl World {
             }
             (Caller::Absent | Caller::Client(_), _) => {}
             (by, _) => {
-                let delay = self.delay();
+                let distance = match by {
+                    Caller::Broker(at, ..) => self.brokers[at].round_trip_ms,
+                    _ => 0,
+                };
+                let delay = self.delay() + distance;
                 self.at(delay, Event::Reply(by, Some(Box::new(answer))));
             }
         }

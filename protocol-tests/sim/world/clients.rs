@@ -2,7 +2,7 @@
 
 use kraftd_core::controller::Request;
 use kraftd_core::node;
-use kraftd_core::types::{Offset, Principal, SecurityProtocol};
+use kraftd_core::types::{Offset, Principal, SecurityProtocol, Ticket};
 
 use super::event::Client;
 use super::link::{Call, Caller};
@@ -37,7 +37,7 @@ impl World {
         match client {
             Client::Writer if self.hosts[to].is_active() => {
                 let request = self.next_write();
-                self.call(Call::new(Caller::Client(1), to, 1, request));
+                self.call_as_client(Call::new(Caller::Client(1), to, 1, request));
             }
             Client::Writer => {}
             Client::Administrator => {
@@ -72,13 +72,37 @@ impl World {
         };
         if let Some((version, request)) = drawn.filter(|it| !admin::disables_elr(&it.1)) {
             let call = Call::new(Caller::Client(TRIES), to, version, request);
-            self.call(as_user(call));
+            self.call_as_client(as_user(call));
         }
     }
 
     pub(super) fn administer(&mut self, version: i16, request: Request) {
         let to = self.any_controller();
-        self.call(Call::new(Caller::Client(TRIES), to, version, request));
+        self.call_as_client(Call::new(Caller::Client(TRIES), to, version, request));
+    }
+
+    /// Sends a request to the controller's own port, or through a broker.
+    fn call_as_client(&mut self, call: Call) {
+        // A forwarded AlterConfigs keeps kraftd's configs, which `configs_altered` does not model.
+        let replaces_configs = matches!(
+            &call.request,
+            node::Request::Controller {
+                request: Request::AlterConfigs(_),
+                ..
+            }
+        );
+        if self.forwarding.forwards_next_request() && !replaces_configs {
+            self.call(forwarded(call));
+        } else {
+            self.call(call);
+        }
+    }
+
+    /// A write in an Envelope reaches this leader at once.
+    pub(super) fn forward_write_to(&mut self, at: usize) -> Ticket {
+        let call = Call::new(Caller::Absent, at, 1, self.next_write());
+        self.call_arrived(forwarded(call));
+        Ticket(self.tickets)
     }
 
     fn next_write(&mut self) -> Request {
@@ -110,6 +134,13 @@ impl World {
             self.at(after, Event::Call(Box::new(Call { by, to, request })));
         }
     }
+}
+
+fn forwarded(mut call: Call) -> Call {
+    if let node::Request::Controller { context, .. } = &mut call.request {
+        context.forwarded = true;
+    }
+    call
 }
 
 /// With a login, but not as a super user.

@@ -1,15 +1,19 @@
 //! Shows the inputs and effects of each process to the laws about its decisions.
 
+use std::collections::BTreeMap;
+
 use kraftd_core::node::{self, Answer, Effect};
 use kraftd_core::raft;
-use kraftd_core::types::Now;
 use kraftd_core::types::log_end::Wanted;
+use kraftd_core::types::{Now, Ticket};
 
 use super::World;
+use super::link::OpenRequest;
 use super::watch::Watch;
 use crate::brokers::FIRST;
 use crate::laws::consensus::{Process, Witness, voter_sets::History};
 use crate::laws::controller::{Cause, Context, Ledger};
+use crate::laws::responses_held;
 
 impl World {
     fn witness(&mut self, at: usize, see: impl FnOnce(Seen<'_>)) {
@@ -28,6 +32,7 @@ impl World {
             ),
             ledger: None,
             cause: None,
+            responses: responses_held::Law::default(),
         });
         let process = Process {
             raft: process.node.raft(),
@@ -57,14 +62,17 @@ impl World {
             if let (node::Event::Broker(sign), Some(_)) = (event, &watch.ledger) {
                 watch.cause = Some(Cause::Sign(sign.clone()));
             }
-            if let (node::Event::Request { request, .. }, Some(_)) = (event, &watch.ledger)
+            if let node::Event::Request { request, .. } = event
                 && let node::Request::Raft {
                     request: raft::Request::Fetch(fetch),
                     ..
                 } = &**request
                 && fetch.replica.id.0 >= FIRST
             {
-                watch.cause = Some(Cause::Fetch(fetch.replica.id));
+                watch.responses.fetched(fetch);
+                if watch.ledger.is_some() {
+                    watch.cause = Some(Cause::Fetch(fetch.replica.id));
+                }
             }
             if let node::Event::Request {
                 ticket, request, ..
@@ -80,12 +88,15 @@ impl World {
     }
 
     /// After a call, before its effects.
-    pub(super) fn watch_call(&mut self, at: usize, now: Now) {
+    pub(super) fn watch_call(&mut self, at: usize, now: Now, effects: &[Effect]) {
         let (Some(process), Some(watch)) = (&self.hosts[at].process, &mut self.watches[at]) else {
             return;
         };
         let (node, mut cause) = (&process.node, watch.cause.take());
         if !node.published().active {
+            if let Some(ledger) = &mut watch.ledger {
+                note_last_replies(ledger, effects, &self.open_requests, now);
+            }
             return;
         }
         let (epoch, end) = (node.raft().epoch(), node.next_offset());
@@ -104,10 +115,52 @@ impl World {
                 ledger.called(cause, end, now, level);
             }
         }
+
+        for (ticket, reply) in node.held_replies() {
+            if watch.responses.holds(ticket) {
+                continue;
+            }
+            let open = &self.open_requests[&ticket];
+            let wait = (now.instant, self.settings.propagation_wait_ms);
+            watch
+                .responses
+                .begins(node, (ticket, reply), (&open.request, open.from), wait);
+            if let Some(ledger) = &mut watch.ledger {
+                ledger.holds_reply((ticket, now), reply);
+            }
+        }
+        watch.responses.called(node);
+    }
+
+    /// After a call that can have settled the node. A mere look at its status runs no timer.
+    pub(super) fn watch_held_responses(&self, at: usize) {
+        if let (Some(process), Some(watch)) = (&self.hosts[at].process, &self.watches[at])
+            && !process.is_gathering
+        {
+            let now = process.clock.local(self.now);
+            watch.responses.settled(&process.node, now);
+        }
     }
 
     /// Before an effect is executed.
     pub(super) fn watch_effect(&mut self, at: usize, effect: &Effect, now: Now) {
+        if let (Some(process), Some(watch)) = (&self.hosts[at].process, &mut self.watches[at]) {
+            match effect {
+                // The ledger has checked this reply at its commit.
+                Effect::Reply {
+                    ticket,
+                    answer: Answer::Controller(reply),
+                } if watch.responses.holds(*ticket) => {
+                    let (node, counts) = (&process.node, &mut self.counts);
+                    return watch
+                        .responses
+                        .sent(node, (*ticket, reply), now.instant, counts);
+                }
+                Effect::Stopped => watch.responses.stops(),
+                _ => {}
+            }
+        }
+
         match effect {
             Effect::Reply {
                 ticket,
@@ -150,5 +203,29 @@ type Seen<'a> = (
     &'a mut Watch,
     Process<'a>,
     &'a mut History,
-    &'a std::collections::BTreeMap<kraftd_core::types::Ticket, super::link::OpenRequest>,
+    &'a BTreeMap<Ticket, OpenRequest>,
 );
+
+/// One call can commit a forwarded write and end the leadership. Its reply is then held only within
+/// that call, and leaves after the replies to later requests.
+fn note_last_replies(
+    ledger: &mut Ledger,
+    effects: &[Effect],
+    open_requests: &BTreeMap<Ticket, OpenRequest>,
+    now: Now,
+) {
+    let is_forwarded = |open: &OpenRequest| match &open.request {
+        node::Request::Controller { context, .. } => context.forwarded,
+        _ => false,
+    };
+    for effect in effects {
+        if let Effect::Reply {
+            ticket,
+            answer: Answer::Controller(reply @ Ok(_)),
+        } = effect
+            && open_requests.get(ticket).is_some_and(is_forwarded)
+        {
+            ledger.holds_reply((*ticket, now), reply);
+        }
+    }
+}

@@ -38,6 +38,7 @@ impl World {
         if let Some(life) = begins_to_gather {
             self.at(0, Event::Gathered(at, life));
         }
+        self.watch_held_responses(at);
     }
 
     pub(super) fn gathered(&mut self, at: usize, life: u64) {
@@ -46,6 +47,7 @@ impl World {
                 process.is_gathering = false;
                 process.node.settle(now, effects);
             });
+            self.watch_held_responses(at);
         }
     }
 
@@ -78,7 +80,7 @@ impl World {
         let activity = Activity::of(process);
         call(process, now, &mut effects);
         self.count_quorum_interruptions(at, &activity);
-        self.watch_call(at, now);
+        self.watch_call(at, now, &effects);
         for effect in effects {
             // A stop ends the process; the other effects are lost.
             if !self.hosts[at].is_up() {

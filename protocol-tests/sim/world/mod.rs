@@ -39,6 +39,7 @@ mod past_runs;
 mod ports;
 mod power_cuts;
 mod process;
+mod propagation;
 mod queries;
 mod recovery;
 mod rot;
@@ -63,7 +64,7 @@ use kraftd_core::controller::Settings;
 use kraftd_core::raft::PeerName;
 use kraftd_core::types::{Epoch, NodeId, Offset, SplitMix, Ticket};
 use link::{Caller, Link, OpenRequest};
-use own_draws::{Ailments, FileFaults, Queries, WallClock};
+use own_draws::{Ailments, FileFaults, Forwarding, Queries, WallClock};
 
 use crate::brokers::FIRST;
 use crate::brokers::broker::Broker;
@@ -121,6 +122,7 @@ pub(crate) struct World {
     wall_clock: WallClock,
     queries: Queries,
     ailments: Ailments,
+    forwarding: Forwarding,
     /// The nodes with `kraftd.leadership=avoid` in their files.
     avoiders: Vec<usize>,
     /// The same with `prefer`.
@@ -188,6 +190,7 @@ impl World {
         let mut world = Self {
             requests: Requests::new(settings.clone(), rng.workload.next_u64()),
             ailments: Ailments::new(seed, &config, &mut settings),
+            forwarding: Forwarding::new(seed, &config, &mut settings),
             settings,
             brokers,
             keeps_brokers_down: false,

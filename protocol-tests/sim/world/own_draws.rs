@@ -6,6 +6,7 @@ use kraftd_core::controller::Settings;
 use kraftd_core::keys::{COMPARE_MS, CRASH_DETECTION, SICK_ACTION};
 use kraftd_core::types::SplitMix;
 
+use crate::brokers::metadata::FetchVersion;
 use crate::brokers::replica::Lag;
 use crate::chance::{Chance, pick, rate};
 use crate::config::{Config, Kind, has_audit_records};
@@ -209,6 +210,47 @@ impl Ailments {
             has_stuck_requests,
             evidence_ms: 2 * settings.session_timeout_ms + 3_000 * u64::from(has_stuck_requests),
             rng,
+        }
+    }
+}
+
+/// Earlier seeds forward no request, and their brokers fetch only with each tick.
+const FIRST_FORWARDING_SEED: u64 = 3_000;
+
+/// See `propagation.rs`.
+pub(super) struct Forwarding {
+    rng: SplitMix,
+    /// Brokers fetch again at once, like Java's, and each second one is older than Kafka 4.1.
+    pub is_on: bool,
+    /// A client's request comes through a broker.
+    request: Chance,
+}
+
+impl Forwarding {
+    /// Also sets the limit of the wait in the controllers' files.
+    pub(super) fn new(seed: u64, config: &Config, settings: &mut Settings) -> Self {
+        let mut rng = SplitMix::new(seed ^ u64::from_be_bytes(*b"envelope"));
+        let is_random =
+            config.kind == Kind::Random && seed >= FIRST_FORWARDING_SEED && seed % 2 == 1;
+        if is_random {
+            settings.propagation_wait_ms = pick(&mut rng, &[0, 3, 25, 25, 250, 250]);
+        }
+        Self {
+            is_on: is_random || config.kind == Kind::Script(Scenario::Edge(Edge::OwnWrites)),
+            request: Chance(if is_random { 700 } else { 0 }),
+            rng,
+        }
+    }
+
+    pub(super) fn forwards_next_request(&mut self) -> bool {
+        self.request.hits(&mut self.rng)
+    }
+
+    pub(super) fn fetch_version(&self, broker: usize) -> FetchVersion {
+        if self.is_on && broker % 2 == 1 {
+            FetchVersion::Older
+        } else {
+            FetchVersion::WithHighWatermark
         }
     }
 }

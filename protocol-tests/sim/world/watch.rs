@@ -2,6 +2,7 @@
 
 use crate::laws::consensus::Witness;
 use crate::laws::controller::{Cause, Ledger};
+use crate::laws::responses_held;
 
 /// What the laws know about the decisions of one process.
 pub(super) struct Watch {
@@ -10,4 +11,5 @@ pub(super) struct Watch {
     pub ledger: Option<Ledger>,
     /// Of the current call, if that is a request to the controller.
     pub cause: Option<Cause>,
+    pub responses: responses_held::Law,
 }

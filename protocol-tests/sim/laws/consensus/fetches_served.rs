@@ -5,7 +5,8 @@
 //! * A replica whose log is no prefix gets the end of the leader's last epoch up to its own.
 //! * Any other replica gets the batches that follow, at least one and else within its limit.
 //! * Only a fetch that has all records and knows the commit offset waits. It ends with a commit, at
-//!   its deadline, or for a voter with a new record, and not earlier.
+//!   its deadline, or for a voter with a new record, and not earlier. A replica whose fetch has no
+//!   commit offset knows the one that this leader has sent to it; without one, it waits.
 //! * During a stream of writes, a voter's fetch may also wait without the commit offset, until the
 //!   stream ends or until its deadline.
 //! * A response has the commit offset, but not before the leader has committed in its epoch.
@@ -18,7 +19,7 @@ use kraftd_core::disk::Command;
 use kraftd_core::node::Event;
 use kraftd_core::raft::{FetchRequest, FetchResponse, RaftError, Request, Response};
 use kraftd_core::records::batch::Batch;
-use kraftd_core::types::{Epoch, ErrorCode, Offset, OffsetAndEpoch, Ticket};
+use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, Ticket};
 
 use super::{Law, Node, is_other_cluster};
 
@@ -55,6 +56,30 @@ pub(super) struct Fetches {
     /// The commits since the last gap, and when the next gap is complete.
     commits: u32,
     gap_at: u64,
+    /// The newest commit offset in a response to each replica, with the leader's epoch.
+    sent: BTreeMap<NodeId, (i32, i64)>,
+}
+
+impl Fetches {
+    fn note_sent(&mut self, fetch: &FetchRequest, commit: i64) {
+        if fetch.replica.id >= NodeId(0) {
+            let newest = (fetch.current_leader_epoch, commit);
+            let sent = self.sent.entry(fetch.replica.id).or_insert(newest);
+            *sent = newest.max(*sent);
+        }
+    }
+
+    /// The commit offset that the sender of this fetch has, as far as the leader can know.
+    fn known_commit(&self, fetch: &FetchRequest) -> i64 {
+        match self.sent.get(&fetch.replica.id) {
+            Some(&(epoch, commit))
+                if fetch.high_watermark == i64::MAX && epoch == fetch.current_leader_epoch =>
+            {
+                commit
+            }
+            _ => fetch.high_watermark,
+        }
+    }
 }
 
 /// The error of a node that does not lead `epoch`.
@@ -182,9 +207,19 @@ impl Law for Fetches {
                 commit,
                 end: node.disk.view.end(),
                 deadline: (fetch.max_wait_ms > 0).then(|| node.now + fetch.max_wait_ms as u64),
-                is_informed: commit.is_none_or(|offset| offset.0 <= fetch.high_watermark),
+                is_informed: commit.is_none_or(|offset| offset.0 <= self.known_commit(fetch)),
                 fetch: fetch.clone(),
             };
+            // The response is decided now, although its records may come from the disk later.
+            if open.content == Content::Records {
+                self.note_sent(fetch, commit.map_or(-1, |offset| offset.0));
+            }
+            if open.content == Content::Nothing
+                && !open.is_informed
+                && fetch.high_watermark == i64::MAX
+            {
+                node.count("fetch of an older broker just after a commit");
+            }
             self.open.insert(ticket, open);
         }
     }
@@ -195,6 +230,9 @@ impl Law for Fetches {
         };
         if it.error == RaftError::None {
             check_records(node, fetch, it);
+            if it.diverging.or(it.snapshot).is_none() {
+                self.note_sent(fetch, it.high_watermark);
+            }
         }
         let Some(open) = self.open.remove(&ticket) else {
             return;

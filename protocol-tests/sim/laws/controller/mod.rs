@@ -66,6 +66,8 @@ struct Entry {
     kraft_version: i16,
     /// The controller has refused to decide, because of its load.
     is_refused: bool,
+    /// The reply, if it waits for the brokers after its commit.
+    held_reply: Option<Result<Reply, ApiError>>,
 }
 
 /// What the laws need beside the ledger.
@@ -132,6 +134,7 @@ impl Ledger {
             now,
             kraft_version,
             is_refused: false,
+            held_reply: None,
         });
     }
 
@@ -143,15 +146,31 @@ impl Ledger {
         self.called(Cause::Fetch(id), self.end, now, 0);
     }
 
-    /// Replies leave in the order of their decisions, after the commit.
+    fn position_of(&self, ticket: Ticket) -> Option<usize> {
+        let is_own = |it: &Entry| matches!(it.cause, Cause::Request(own, ..) if own == ticket);
+        self.entries.iter().position(is_own)
+    }
+
+    /// The request is committed, and its reply waits for the brokers.
+    pub(crate) fn holds_reply(
+        &mut self,
+        (ticket, now): (Ticket, Now),
+        reply: &Result<Reply, ApiError>,
+    ) {
+        if let Some(at) = self.position_of(ticket) {
+            self.entries[at].held_reply = Some(reply.clone());
+        }
+        self.called(Cause::End(ticket), self.end, now, 0);
+    }
+
+    /// Other replies leave in the order of their decisions, after the commit.
     pub(crate) fn replied(
         &mut self,
         context: &mut Context<'_>,
         (ticket, now): (Ticket, Now),
         reply: &Result<Reply, ApiError>,
     ) {
-        let is_own = |it: &Entry| matches!(it.cause, Cause::Request(own, ..) if own == ticket);
-        let Some(at) = self.entries.iter().position(is_own) else {
+        let Some(at) = self.position_of(ticket) else {
             return self.called(Cause::End(ticket), self.end, now, 0);
         };
         match reply.as_ref().err().map(|it| it.code) {
@@ -187,7 +206,9 @@ impl Ledger {
     }
 
     fn check_next(&mut self, context: &mut Context<'_>, outcome: Outcome<'_>) {
-        let entry = self.entries.pop_front().expect("an entry");
+        let mut entry = self.entries.pop_front().expect("an entry");
+        let held_reply = entry.held_reply.take();
+        let outcome = outcome.or(held_reply.as_ref());
         let (mut begin, end) = entry.offsets;
         if let Cause::End(ticket) = entry.cause {
             self.doubts.requests.remove(&ticket);
