@@ -12,6 +12,7 @@ mod descriptions;
 mod diverged;
 mod images;
 mod messages;
+mod own_writes;
 mod remedies;
 mod requests;
 mod rolling;
