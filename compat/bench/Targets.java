@@ -19,6 +19,10 @@ final class Targets {
         Map.entry("logins.2000.memory", "< Java / 1"),
         Map.entry("answers.audit.blocked.dropped", "> 0"),
         Map.entry("heartbeats.flood.rate", "> Java * 1"),
+        Map.entry("reads.idle.missed", "< 1"),
+        Map.entry("reads.idle.write.p50", "< Java / 1"),
+        Map.entry("reads.frozen.write.p50", "< Java / 1"),
+        Map.entry("reads.distant.write.p50", "< Java / 1"),
         Map.entry("creates.3 voters.1.cpu", "< Java / 10"),
         Map.entry("creates.3 voters.batches.rate", "> Java * 5"));
 

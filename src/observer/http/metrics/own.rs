@@ -89,7 +89,7 @@ fn node(out: &mut Text, facts: &Facts) {
     .set(status.counters.crashed_brokers);
     out.metric(
         "broker_propagation_timeouts_total",
-        "Admin writes that a broker had not fetched within kraftd.broker.propagation.wait.ms",
+        "Admin writes that waited for a broker for all of kraftd.broker.propagation.wait.ms",
     )
     .set(status.counters.propagation_timeouts);
     comparisons(out, status);
