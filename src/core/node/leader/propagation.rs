@@ -218,7 +218,7 @@ impl Propagation {
 
     /// When the next response leaves at the latest.
     pub(in crate::node) fn deadline(&self) -> Instant {
-        let oldest = self.applying.front().or(self.receiving.front());
+        let oldest = self.applying.front().or_else(|| self.receiving.front());
         oldest.map_or(Instant::NEVER, |held| held.deadline)
     }
 
