@@ -11,9 +11,13 @@ use allocation_counter::measure;
 use kraftd_core::controller::Request;
 
 use self::cluster::{FIRST_BROKER, Sizes};
-use self::quorum::Quorum;
+use self::quorum::{Quorum, WITH_THE_WAIT};
 
 fn quorum() -> Quorum {
+    quorum_with(&[])
+}
+
+fn quorum_with(keys: &[(&str, &str)]) -> Quorum {
     let sizes = Sizes {
         topics: 200,
         acls: 200,
@@ -21,7 +25,7 @@ fn quorum() -> Quorum {
         quotas: 20,
         brokers: 30,
     };
-    Quorum::start(&cluster::image(sizes), &[])
+    Quorum::start(&cluster::image(sizes), keys)
 }
 
 /// The counts include the few of the test, and for a topic those of all three voters.
@@ -44,6 +48,15 @@ fn frequent_events_keep_their_budgets_of_allocations() {
         (count > budget).then(|| format!("{name} allocates {count} times, not {budget}"))
     }));
     assert!(exceeded.is_empty(), "{exceeded:?}");
+}
+
+/// The count includes the voters' timers and messages during that wait.
+#[test]
+fn new_topic_keeps_its_budget_while_it_waits_for_the_brokers() {
+    let mut quorum = quorum_with(&[WITH_THE_WAIT]);
+    quorum.create("first");
+    let count = measure(|| quorum.create("second")).count_total;
+    assert!(count <= 450, "a new topic allocates {count} times");
 }
 
 /// `power/scripts.rs` shows that an append needs one sync, and a commit mark none.

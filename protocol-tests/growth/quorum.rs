@@ -46,6 +46,11 @@ const KEYS: [(&str, &str); 5] = [
     ("leader.imbalance.election.algorithm", "wait-for-sync"),
 ];
 
+/// The wait for the brokers reads each of them, which would hide any other such scan in a request.
+/// So only the events that start a quorum with [`WITH_THE_WAIT`] include it.
+const WITHOUT_THE_WAIT: (&str, &str) = ("kraftd.broker.propagation.wait.ms", "0");
+pub(crate) const WITH_THE_WAIT: (&str, &str) = ("kraftd.broker.propagation.wait.ms", "25");
+
 pub(crate) struct Quorum {
     nodes: Vec<Node>,
     /// Those of node 0.
@@ -161,7 +166,7 @@ fn node(at: usize, image: &Image, settings: Settings) -> Node {
 impl Quorum {
     /// Returns when a node is the active controller. `keys` are further settings.
     pub(crate) fn start(image: &Image, keys: &[(&str, &str)]) -> Self {
-        let keys = KEYS.iter().chain(keys);
+        let keys = KEYS.iter().chain(&[WITHOUT_THE_WAIT]).chain(keys);
         let keys = keys.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
         let settings = Settings {
             node_id: NodeId(0),

@@ -17,7 +17,7 @@ use kraftd_core::types::{NodeId, PartitionId, Uuid, features};
 
 use super::cluster::{ADMIN, FIRST_BROKER, PARTITIONS, directories, topic, user};
 use super::counter::count;
-use super::quorum::{CLUSTER, LISTENER, context, new_topic};
+use super::quorum::{CLUSTER, LISTENER, Quorum, WITH_THE_WAIT, context, new_topic};
 use super::row::Part::{Acls, Brokers, Topics, Users};
 use super::row::{Row, Scene, row};
 
@@ -57,6 +57,13 @@ pub(crate) const ROWS: &[Row] = &[
     row("IncrementalAlterConfigs, all brokers", |scene| {
         write(scene, 1, setting(scene, 4, "", "log.retention.ms"));
     }),
+    row("IncrementalAlterConfigs, waiting for brokers", |scene| {
+        if scene.round == 0 {
+            scene.quorum = Quorum::start(scene.image, &[WITH_THE_WAIT]);
+        }
+        write(scene, 1, setting(scene, 2, &topic(0), "retention.ms"));
+    })
+    .grows(&[Brokers], "the response waits for each broker"),
     row("DescribeConfigs", describe_configs),
     row("CreateAcls", |scene| {
         write(scene, 3, new_acl(&scene.name()))
