@@ -3,6 +3,7 @@ package kraftd.bench;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.StandardOpenOption;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -21,6 +22,8 @@ final class Quorum implements AutoCloseable {
     private final Servers.Kind kind;
     private final Path dir;
     private final int voters;
+    /** The heap size of Java's controllers. */
+    private final String heap;
     private final int[] ports;
     private final Process[] running;
     private final List<Process> all = new ArrayList<>();
@@ -35,6 +38,7 @@ final class Quorum implements AutoCloseable {
     Quorum(Servers.Paths paths, Servers.Kind kind, int count, int partitions, String... more)
             throws Exception {
         voters = count;
+        heap = partitions < Scale.BIG ? "2g" : "4g";
         ports = new int[count];
         running = new Process[count];
         this.paths = paths;
@@ -78,6 +82,16 @@ final class Quorum implements AutoCloseable {
         return dir.resolve("controller-" + (node + 1) + ".properties");
     }
 
+    /** Adds a setting for the next start of a node. */
+    void configure(int node, String line) throws IOException {
+        Files.write(config(node), List.of(line), StandardOpenOption.APPEND);
+    }
+
+    /** The folder of a node's metadata log and its checkpoints. */
+    Path metadata(int node) {
+        return data(node).resolve("__cluster_metadata-0");
+    }
+
     int[] ports() {
         return ports.clone();
     }
@@ -99,7 +113,7 @@ final class Quorum implements AutoCloseable {
 
     void start(int node) throws IOException {
         List<String> jvm = new ArrayList<>(Servers.JVM);
-        jvm.add("-Xmx2g");
+        jvm.add("-Xmx" + heap);
         List<String> command = kind == Servers.Kind.KRAFTD
             ? List.of(paths.kraftd().toString(), config(node).toString())
             : Servers.java(paths, "server", jvm, "kafka.Kafka", config(node).toString());

@@ -192,14 +192,18 @@ final class Requests {
         return beaten.isFenced();
     }
 
-    /** The leader's description of the quorum, or null if this node is not the leader. */
-    static DescribeQuorumResponseData.PartitionData quorum(Connection connection)
-            throws IOException {
+    static DescribeQuorumRequestData describeQuorum() {
         DescribeQuorumRequestData request = new DescribeQuorumRequestData();
         request.topics().add(new DescribeQuorumRequestData.TopicData()
             .setTopicName("__cluster_metadata").setPartitions(List.of(
                 new DescribeQuorumRequestData.PartitionData().setPartitionIndex(0))));
-        var response = (DescribeQuorumResponseData) connection.call(request);
+        return request;
+    }
+
+    /** The leader's description of the quorum, or null if this node is not the leader. */
+    static DescribeQuorumResponseData.PartitionData quorum(Connection connection)
+            throws IOException {
+        var response = (DescribeQuorumResponseData) connection.call(describeQuorum());
         if (response.errorCode() != Errors.NONE.code() || response.topics().isEmpty()) {
             return null;
         }
@@ -218,6 +222,16 @@ final class Requests {
 
     static FetchResponseData.PartitionData fetch(Connection connection, int replica, short version,
             int leaderEpoch, Position from, int waitMs, int bytes) throws IOException {
+        var request = fetchRequest(replica, leaderEpoch, from, waitMs, bytes);
+        var response = (FetchResponseData) connection.call(request, version);
+        check("Fetch", response.errorCode());
+        var partition = response.responses().get(0).partitions().get(0);
+        check("Fetch", partition.errorCode());
+        return partition;
+    }
+
+    static FetchRequestData fetchRequest(int replica, int leaderEpoch, Position from, int waitMs,
+            int bytes) {
         FetchRequestData request = new FetchRequestData().setMaxWaitMs(waitMs).setMinBytes(0)
             .setMaxBytes(bytes)
             .setReplicaState(new FetchRequestData.ReplicaState().setReplicaId(replica));
@@ -227,14 +241,10 @@ final class Requests {
                     .setCurrentLeaderEpoch(leaderEpoch).setFetchOffset(from.next())
                     .setLastFetchedEpoch(from.epoch()).setPartitionMaxBytes(bytes)
                     .setHighWatermark(from.committed()))));
-        var response = (FetchResponseData) connection.call(request, version);
-        check("Fetch", response.errorCode());
-        var partition = response.responses().get(0).partitions().get(0);
-        check("Fetch", partition.errorCode());
-        return partition;
+        return request;
     }
 
-    private static BrokerRegistrationRequestData.Feature feature(String name, short min, short max) {
+    static BrokerRegistrationRequestData.Feature feature(String name, short min, short max) {
         return new BrokerRegistrationRequestData.Feature().setName(name)
             .setMinSupportedVersion(min).setMaxSupportedVersion(max);
     }

@@ -13,6 +13,8 @@ final class Targets {
     private static final Map<String, String> BY_MEASURE = Map.ofEntries(
         Map.entry("large.fence.30.peak", "< 112"),
         Map.entry("large.fence.300.peak", "< 150"),
+        Map.entry("roll.1M.1 voter.peak", "< 170"),
+        Map.entry("roll.1M.3 voters.leader.changes", "< 1"),
         Map.entry("scale.1M.peak", "< 250"),
         Map.entry("scale.1M.after", "< 120"),
         Map.entry("watch.memory", "< 30"),

@@ -8,17 +8,19 @@
 #                           leaders (the last new leader, with 30 and 300 brokers),
 #                           pages (the status page around the failure of a broker),
 #                           reads (a client reads its own admin write at a real broker),
+#                           roll (a rolling restart of 30 mock brokers),
 #                           watch (the cost of looking for sick brokers),
 #                           large (300 brokers, ACLs, HTTP, the start and the shutdown guard)
 #   SCALE="10000 100000 1000000"        partitions of the large clusters; without it failover runs
 #                           on an empty one
 #   BROKERS=30              their brokers; only answers works with another number
+#   VOTERS="1 3"            the sizes of the quorum in roll (1)
 #   REPEATS=3               starts of each controller; figures are medians
 #   IDLE_SECONDS=20         how long each is watched when idle
 #   CREATES=500             topics that are created one by one
 #   MAKES="kraftd java tuned"   the controllers to measure; tuned is Java without its linger
 #   BROKER_SETTINGS="k=v k=v"   for the broker of failover
-#   ROUNDS=20               how often each leader is lost
+#   ROUNDS=20               how often each leader is lost; in roll, the restarts (30)
 #   TOPICS=10000            topics that 64 clients create
 #   SECONDS_EACH=10         how long each load of heartbeats, creates, http and answers runs
 #   RECORD=1                adds these measures to compat/bench/bench.tsv as one more round
@@ -28,8 +30,8 @@
 #   GENERATE=program        another build of the generator of large clusters
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-for name in SCALE BROKERS REPEATS IDLE_SECONDS CREATES ROUNDS TOPICS SECONDS_EACH; do
-  [[ ${!name:-1} =~ ^[1-9][0-9]*$ || ($name == SCALE && $SCALE =~ ^[0-9\ ]+$) ]] \
+for name in SCALE VOTERS BROKERS REPEATS IDLE_SECONDS CREATES ROUNDS TOPICS SECONDS_EACH; do
+  [[ ${!name:-1} =~ ^[1-9][0-9]*$ || ($name =~ SCALE|VOTERS && ${!name} =~ ^[0-9\ ]+$) ]] \
     || { echo "$name=${!name} must be a positive number, in digits only." >&2; exit 2; }
 done
 target=${CARGO_TARGET_DIR:-target}
@@ -56,6 +58,7 @@ java -Xmx512m -XX:+UseSerialGC -Dorg.slf4j.simpleLogger.defaultLogLevel=error \
   "-Drepeats=${REPEATS:-3}" "-Didle.seconds=${IDLE_SECONDS:-20}" "-Dcreates=${CREATES:-500}" \
   "-Dscale=${SCALE:-10000 100000 1000000}" "-Dfailover.scale=${SCALE:-}" \
   "-Dfencing.scale=${SCALE:-100000 1000000}" "-Dhttp.scale=${SCALE:-1000000}" \
+  "-Droll.scale=${SCALE:-100000 1000000}" "-Dvoters=${VOTERS:-1}" "-Drestarts=${ROUNDS:-30}" \
   "-Drounds=${ROUNDS:-20}" "-Dtopics=${TOPICS:-10000}" "-Dseconds=${SECONDS_EACH:-10}" \
   "-Dmakes=${MAKES:-kraftd java tuned}" "-Dbroker.settings=${BROKER_SETTINGS:-}" \
   "-Dkeep=${KEEP:+true}" -cp "$work/classes:$jars/*" kraftd.bench.Bench \
