@@ -1,7 +1,10 @@
 package kraftd.bench;
 
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentLinkedQueue;
 
 /** Runs concurrent clients. */
@@ -11,6 +14,22 @@ final class Clients {
 
     interface Work {
         void run(int client) throws Exception;
+    }
+
+    /**
+     * Runs the work at a low priority, also the threads that it starts. So clients that stand for
+     * other machines do not take the cores from the controller.
+     */
+    static void inBackground(Callable<Void> work) throws Exception {
+        together(1, client -> {
+            String thread = Files.readSymbolicLink(Path.of("/proc/thread-self")).getFileName()
+                .toString();
+            Process renice = new ProcessBuilder("renice", "-n", "15", "-p", thread).start();
+            if (renice.waitFor() != 0) {
+                throw new IllegalStateException("renice has failed");
+            }
+            work.call();
+        });
     }
 
     /** Runs each client in a thread and waits for all. Rethrows the first failure. */

@@ -29,11 +29,11 @@ import org.apache.kafka.common.record.internal.MemoryRecords;
  */
 final class MockBrokers implements AutoCloseable {
     /**
-     * A new process can register only after the session of the old one. With the default of 9 s,
-     * a rolling restart would mostly measure an idle controller.
+     * Half the default, as is the time between two heartbeats. A new process can register only
+     * after the session of the old one, and the controller is idle until then.
      */
-    static final long SESSION_MS = 3_000;
-    private static final long HEARTBEAT_MS = 500;
+    static final long SESSION_MS = 4_500;
+    private static final long HEARTBEAT_MS = 1_000;
     /** A broker that starts or stops repeats its heartbeat after this time. */
     private static final long RETRY_MS = 50;
     /** As many as one periodic election of Java's controller makes. */
@@ -91,7 +91,10 @@ final class MockBrokers implements AutoCloseable {
         applied = metadata.end;
         metadata.registrations.forEach((id, record) -> brokers.put(id, new Broker(record)));
 
-        loop(this::followLog);
+        loop(() -> {
+            Clients.inBackground(this::followLog);
+            return null;
+        });
         for (Broker broker : brokers.values()) {
             loop(() -> {
                 while (!isClosed) {
@@ -188,6 +191,13 @@ final class MockBrokers implements AutoCloseable {
 
     /** Returns when the broker is in all its ISRs again, and leads its preferred partitions. */
     void restart(int id) throws Exception {
+        Clients.inBackground(() -> {
+            playRestart(id);
+            return null;
+        });
+    }
+
+    private void playRestart(int id) throws Exception {
         Broker broker = brokers.get(id);
         broker.setRestarting(true);
         shutDown(broker);

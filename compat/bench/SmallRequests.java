@@ -7,12 +7,12 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Sends DescribeQuorum to a controller a hundred times a second. Like the fetch of a voter, that
+ * Sends DescribeQuorum to a controller fifty times a second. Like the fetch of a voter, that
  * needs the controller's thread and no commit. It runs in a JVM of its own, so that the garbage
  * collections of the benchmark do not count as waits.
  */
 final class SmallRequests {
-    private static final long PAUSE_MS = 10;
+    private static final long PAUSE_MS = 20;
     private static final int WARM_UP_REQUESTS = 2_000;
 
     /** In ms. */
