@@ -124,11 +124,11 @@ impl Image {
     /// increments the partition epoch of partitions that had some.
     pub(super) fn clear_elr(&mut self, name: &str) -> Result<(), ReplayFault> {
         let slots = if name.is_empty() {
-            self.topics.slot_range()
+            self.topics.tallies.with_elr.slots().collect()
         } else {
             let at = self.topics.find_name(name);
             let at = at.ok_or_else(|| ReplayFault::UnknownTopicName(name.to_owned()))?;
-            at..at + 1
+            vec![at]
         };
         for at in slots {
             for (index, row) in rows_with_elr(&self.topics, at) {
@@ -287,10 +287,7 @@ fn directories_for<'a>(
 
 fn rows_with_elr(topics: &Topics, at: usize) -> Vec<(u32, PartitionRow)> {
     let rows = topics.slot(at).into_iter().flat_map(|topic| topic.rows());
-    rows.filter(|(_, row)| {
-        let rest = topics.pools.rest.value(row.rest);
-        rest.elr != 0 || rest.last_known_elr != 0
-    })
-    .map(|(id, row)| (id.0.cast_unsigned(), *row))
-    .collect()
+    rows.filter(|(_, row)| topics.pools.rest.value(row.rest).has_elr())
+        .map(|(id, row)| (id.0.cast_unsigned(), *row))
+        .collect()
 }

@@ -51,6 +51,11 @@ impl Rest {
     pub(super) const fn lists(self) -> [u32; 4] {
         [self.adding, self.removing, self.elr, self.last_known_elr]
     }
+
+    /// Whether there are eligible or last known eligible leader replicas.
+    pub(super) const fn has_elr(self) -> bool {
+        self.elr != 0 || self.last_known_elr != 0
+    }
 }
 
 impl From<&Self> for Rest {

@@ -232,13 +232,15 @@ impl Image {
 
     /// The partitions with `broker` in their ISR, from a position on and around to it. The scan
     /// continues at the beginning of a topic, so the caller must have changed some of its
-    /// partitions.
+    /// partitions. It ends with the last such partition, so it costs nothing if there is none.
     pub fn partitions_with_isr_member_around(
         &self,
         broker: NodeId,
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
+        let count = self.topics.tallies.isr_memberships(broker.0);
         self.scan_around(broker, from, move |it| it.isr().contains(&broker.0))
+            .take(count)
     }
 
     /// The partitions without a leader and with a replica on one of `brokers`, from a position to
@@ -261,6 +263,7 @@ impl Image {
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
         self.scan_around(broker, from, is_member(broker))
+            .take(self.memberships(broker))
     }
 
     /// The same partitions from a position to the end.
@@ -270,6 +273,12 @@ impl Image {
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
         self.scan_from(Among::Naming(broker), from, is_member(broker))
+            .take(self.memberships(broker))
+    }
+
+    fn memberships(&self, broker: NodeId) -> usize {
+        let tallies = &self.topics.tallies;
+        tallies.isr_memberships(broker.0) + tallies.elr_memberships(broker.0)
     }
 
     /// The partitions with a replica on `broker`.

@@ -55,10 +55,40 @@ impl Marked {
     }
 }
 
+/// A count for each broker, in the order of the ids, without zeros.
+#[derive(Clone, Debug, Default, PartialEq)]
+struct ByBroker(Arc<Vec<BrokerTally>>);
+
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct BrokerTally {
     broker: i32,
-    replicas: usize,
+    count: isize,
+}
+
+impl ByBroker {
+    fn get(&self, broker: i32) -> isize {
+        let found = self.0.binary_search_by_key(&broker, |tally| tally.broker);
+        found.map_or(0, |at| self.0[at].count)
+    }
+
+    #[inline]
+    fn add(&mut self, brokers: impl Iterator<Item = i32>, sign: i8) {
+        let mut brokers = brokers.peekable();
+        // Without a change, the counts stay shared with the clones of the image.
+        if brokers.peek().is_none() {
+            return;
+        }
+
+        let tallies = Arc::make_mut(&mut self.0);
+        let count = isize::from(sign);
+        for broker in brokers {
+            match tallies.binary_search_by_key(&broker, |tally| tally.broker) {
+                Ok(at) if tallies[at].count + count == 0 => _ = tallies.remove(at),
+                Ok(at) => tallies[at].count += count,
+                Err(at) => tallies.insert(at, BrokerTally { broker, count }),
+            }
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -70,16 +100,29 @@ pub(super) struct Tallies {
     /// See [`Partition::is_whole`].
     pub(super) not_whole: Marked,
     pub(super) reassigning: Marked,
-    /// By broker, without zeros: the replicas that no reassignment removes.
-    kept: Arc<Vec<BrokerTally>>,
+    /// Partitions with eligible or last known eligible leader replicas.
+    pub(super) with_elr: Marked,
+    /// The replicas that no reassignment removes.
+    kept: ByBroker,
+    /// A broker's ISRs minus its kept replicas. So a healthy partition changes no count here.
+    in_sync_minus_kept: ByBroker,
+    /// The partitions in which a broker is an eligible leader replica.
+    eligible: ByBroker,
 }
 
 impl Tallies {
     pub(super) fn kept_replicas(&self, broker: i32) -> usize {
-        let found = self
-            .kept
-            .binary_search_by_key(&broker, |counts| counts.broker);
-        found.map_or(0, |at| self.kept[at].replicas)
+        self.kept.get(broker).unsigned_abs()
+    }
+
+    /// The partitions with the broker in their ISR. One that lists it twice may count twice.
+    pub(super) fn isr_memberships(&self, broker: i32) -> usize {
+        (self.kept.get(broker) + self.in_sync_minus_kept.get(broker)).unsigned_abs()
+    }
+
+    /// The same for the eligible leader replicas.
+    pub(super) fn elr_memberships(&self, broker: i32) -> usize {
+        self.eligible.get(broker).unsigned_abs()
     }
 
     /// Adds partitions of the topic in a slot (`sign` 1), or removes them (-1).
@@ -89,9 +132,10 @@ impl Tallies {
         partitions: impl Iterator<Item = Partition<'a>>,
         sign: i8,
     ) {
-        let (kept, mut flags) = (Arc::make_mut(&mut self.kept), Flags::default());
+        let mut flags = Flags::default();
         for partition in partitions {
-            count_replicas(kept, partition, sign);
+            self.kept.add(partition.kept_replicas(), sign);
+            self.count_members(partition, sign);
             flags.add(partition, sign);
         }
         self.apply(slot, &flags);
@@ -100,14 +144,32 @@ impl Tallies {
     /// A partition of the topic in a slot has changed.
     pub(super) fn change(&mut self, slot: usize, old: Partition<'_>, new: Partition<'_>) {
         if old.row.replicas != new.row.replicas || old.rest().removing != new.rest().removing {
-            let kept = Arc::make_mut(&mut self.kept);
-            count_replicas(kept, new, 1);
-            count_replicas(kept, old, -1);
+            self.kept.add(new.kept_replicas(), 1);
+            self.kept.add(old.kept_replicas(), -1);
         }
+        self.count_members(new, 1);
+        self.count_members(old, -1);
+
         let mut flags = Flags::default();
         flags.add(old, -1);
         flags.add(new, 1);
         self.apply(slot, &flags);
+    }
+
+    #[inline]
+    fn count_members(&mut self, partition: Partition<'_>, sign: i8) {
+        self.eligible.add(partition.elr().iter().copied(), sign);
+        if partition.is_whole() {
+            return;
+        }
+
+        let isr = partition.isr();
+        let out_of_sync = partition.kept_replicas().filter(|id| !isr.contains(id));
+        self.in_sync_minus_kept.add(out_of_sync, -sign);
+
+        let is_kept = |id: &i32| partition.kept_replicas().any(|kept| kept == *id);
+        let leaving = isr.iter().copied().filter(|id| !is_kept(id));
+        self.in_sync_minus_kept.add(leaving, sign);
     }
 
     fn apply(&mut self, slot: usize, flags: &Flags) {
@@ -120,6 +182,7 @@ impl Tallies {
         }
         self.not_whole.step(slot, flags.not_whole);
         self.reassigning.step(slot, flags.reassigning);
+        self.with_elr.step(slot, flags.with_elr);
     }
 }
 
@@ -131,6 +194,7 @@ struct Flags {
     unpreferred: i32,
     not_whole: i32,
     reassigning: i32,
+    with_elr: i32,
 }
 
 impl Flags {
@@ -140,26 +204,10 @@ impl Flags {
         self.partitions += times(true);
         self.leaderless += times(partition.leader() == NodeId::NONE.0);
         self.unpreferred += times(!partition.led_by_preferred());
+        self.with_elr += times(partition.rest().has_elr());
         if !partition.is_whole() {
             self.not_whole += times(true);
             self.reassigning += times(partition.reassigning());
-        }
-    }
-}
-
-#[inline]
-fn count_replicas(kept: &mut Vec<BrokerTally>, partition: Partition<'_>, sign: i8) {
-    for broker in partition.kept_replicas() {
-        match kept.binary_search_by_key(&broker, |counts| counts.broker) {
-            Ok(at) if sign < 0 && kept[at].replicas == 1 => _ = kept.remove(at),
-            Ok(at) => kept[at].replicas = kept[at].replicas.saturating_add_signed(sign.into()),
-            Err(at) => kept.insert(
-                at,
-                BrokerTally {
-                    broker,
-                    replicas: 1,
-                },
-            ),
         }
     }
 }
