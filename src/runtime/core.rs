@@ -20,6 +20,7 @@ use kraftd_shell::storage::threads::Disk;
 use tokio::sync::oneshot;
 
 use super::clock::Clock;
+use super::inbox::{Inbox, Lane};
 use super::leaderless::LeaderWatch;
 use super::message::Message;
 use super::redirect;
@@ -31,7 +32,7 @@ use crate::observer::metadata::live::Live;
 #[derive(Default)]
 pub(super) struct Idle {
     core: Mutex<Option<Box<Core>>>,
-    /// The messages of listeners in the channel. No request may overtake them.
+    /// The messages of listeners in the inbox. No routine request may overtake them.
     pub(super) queued: AtomicUsize,
 }
 
@@ -86,6 +87,11 @@ pub(super) enum End {
 
 /// Messages that are handled together.
 const MESSAGES_MAX: usize = 64;
+/// A group of messages ends early after this time, because its effects wait for its end.
+const GROUP_MICROSECONDS: u64 = 2_000;
+/// Groups of urgent messages in a row, so that a flood of them cannot stop all other work. They
+/// are more than the default `queued.max.requests` lets wait.
+const URGENT_GROUPS_MAX: usize = 16;
 
 /// Runs the node until it stops.
 pub(super) struct Core {
@@ -160,12 +166,13 @@ impl Core {
     /// Runs until the node stops or halts. After a stop the disk is closed.
     pub(super) fn run(self, messages: &Receiver<Message>) -> End {
         let (idle, clock, mut core) = (Arc::clone(&self.idle), self.clock, Box::new(self));
+        let mut inbox = Inbox::new(messages);
         let mut woke = clock.microseconds();
         core.step(Event::WakeUp);
         loop {
             if let Some(end) = core.end.take() {
                 if end == End::Stopped {
-                    core.close(messages);
+                    core.close(&mut inbox);
                 }
                 return end;
             }
@@ -175,29 +182,44 @@ impl Core {
             core.sleeps_until = core.node.next_wakeup().min(others);
             let pause = Duration::from_millis(core.sleeps_until.since(clock.now().instant));
             idle.leave(core);
-            let received = messages.recv_timeout(pause);
+            let received = inbox.wait(pause);
             core = idle.take_back();
             woke = clock.microseconds();
             match received {
                 _ if core.end.is_some() => {}
-                Ok(message) => core.handle(message, messages),
-                Err(RecvTimeoutError::Timeout) => {}
+                Ok(()) | Err(RecvTimeoutError::Timeout) => core.take_turn(&mut inbox),
                 Err(RecvTimeoutError::Disconnected) => core.end = Some(End::Stopped),
-            }
-            if core.end.is_none() {
-                core.run_timers();
             }
         }
     }
 
-    fn close(mut self, messages: &Receiver<Message>) {
+    /// Ordinary requests and timers can each take some milliseconds, so the urgent messages come
+    /// before both. No timer then finds a broker or a voter silent while its message waits here.
+    fn take_turn(&mut self, inbox: &mut Inbox<'_>) {
+        self.handle_urgent(inbox);
+        self.handle_group(inbox, Lane::Ordinary);
+        self.handle_urgent(inbox);
+        if self.end.is_none() {
+            self.run_timers();
+        }
+    }
+
+    fn handle_urgent(&mut self, inbox: &mut Inbox<'_>) {
+        for _ in 0..URGENT_GROUPS_MAX {
+            if !self.handle_group(inbox, Lane::Urgent) {
+                return;
+            }
+        }
+    }
+
+    fn close(mut self, inbox: &mut Inbox<'_>) {
         self.report();
         self.disk.join();
         // No response follows, so their connections close.
         self.pending.clear();
         if let Some(led_until) = self.led_until.filter(|_| kubernetes::is_pod()) {
             let (raft, cluster_id) = (self.node.raft(), &self.live.status().cluster_id);
-            redirect::run(raft, cluster_id, messages, self.clock, led_until);
+            redirect::run(raft, cluster_id, inbox, self.clock, led_until);
         }
     }
 
@@ -212,19 +234,33 @@ impl Core {
         }
     }
 
-    /// Handles the available messages together: they share a batch of the log and its sync.
-    fn handle(&mut self, first: Message, messages: &Receiver<Message>) {
-        let others = messages.try_iter().take(MESSAGES_MAX - 1);
-        for message in std::iter::once(first).chain(others) {
+    /// Handles the available messages of a lane together: they share a batch of the log and its
+    /// sync. Returns false if there was none.
+    fn handle_group(&mut self, inbox: &mut Inbox<'_>, lane: Lane) -> bool {
+        if self.end.is_some() {
+            return false;
+        }
+        let Some(first) = inbox.take(lane) else {
+            return false;
+        };
+
+        let deadline = self.clock.microseconds() + GROUP_MICROSECONDS;
+        let others = std::iter::from_fn(|| inbox.take(lane));
+        for message in std::iter::once(first).chain(others).take(MESSAGES_MAX) {
             if !matches!(message, Message::Event(_)) {
                 self.idle.queued.fetch_sub(1, Ordering::SeqCst);
             }
             let event = event_of(message, &mut self.pending);
             self.node
                 .process_event(self.clock.now(), event, &mut self.effects);
+            if self.clock.microseconds() >= deadline {
+                break;
+            }
         }
+
         self.node.settle(self.clock.now(), &mut self.effects);
         self.execute();
+        true
     }
 
     fn handle_while_idle(&mut self, message: Message) {

@@ -1,9 +1,10 @@
 //! The core as the listeners use it.
 //!
 //! Requests in the channel are limited by permits (`queued.max.requests`); without a permit the
-//! listener has to wait. The core returns the permit when it takes the request out of the channel,
-//! so fetches that wait for records do not block others. The server limits the requests that wait
-//! inside the core. Events need no permit: the core causes them itself.
+//! listener has to wait. Each lane has its own, so that other requests cannot keep a heartbeat out.
+//! The core returns the permit when it handles the request, so fetches that wait for records do not
+//! block others. The server limits the requests that wait inside the core. Events need no permit:
+//! the core causes them itself.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,12 +19,14 @@ use tokio::sync::{Semaphore, oneshot};
 
 use super::clock::Clock;
 use super::core::{Core, Idle};
+use super::inbox::Lane;
 use super::message::Message;
 
 pub(super) struct CoreClient {
     sender: Sender<Message>,
     idle: Arc<Idle>,
-    permits: Arc<Semaphore>,
+    /// By [`Lane`].
+    permits: [Arc<Semaphore>; 2],
     tickets: AtomicU64,
     published: Arc<ArcSwap<Published>>,
     leader_changed: Arc<AtomicU64>,
@@ -40,7 +43,7 @@ impl CoreClient {
         Self {
             sender,
             idle: Arc::clone(&core.idle),
-            permits: Arc::new(Semaphore::new(requests_max)),
+            permits: std::array::from_fn(|_| Arc::new(Semaphore::new(requests_max))),
             tickets: AtomicU64::new(1),
             published,
             leader_changed: Arc::clone(&core.leader_changed),
@@ -57,7 +60,8 @@ impl CoreClient {
 
 impl server::core::Core for CoreClient {
     fn submit(&self, request: Box<Request>) -> Result<oneshot::Receiver<Answer>, Busy> {
-        let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
+        let permits = &self.permits[Lane::of_request(&request) as usize];
+        let Ok(permit) = Arc::clone(permits).try_acquire_owned() else {
             return Err(Busy(request));
         };
         let (reply, receiver) = oneshot::channel();

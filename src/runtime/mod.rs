@@ -11,6 +11,7 @@ mod core;
 mod core_client;
 mod credentials;
 mod feed;
+mod inbox;
 mod leaderless;
 mod log_file;
 mod logins;

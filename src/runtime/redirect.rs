@@ -4,7 +4,6 @@
 //! once, but the address of a deleted pod is silent until the broker's timeout of 10 s.
 
 use std::cmp::Ordering;
-use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use kraftd_core::node::{Answer, Request};
@@ -12,6 +11,7 @@ use kraftd_core::raft::{self, FetchResponse, LeaderHint, Raft, RaftError};
 use kraftd_core::types::{ApiError, ErrorCode, Instant, NodeId};
 
 use super::clock::Clock;
+use super::inbox::{Inbox, Lane};
 use super::message::Message;
 
 /// Longer than the default `broker.heartbeat.interval.ms`, so each broker sends a heartbeat.
@@ -22,7 +22,7 @@ const REDIRECT_MS: u64 = 3_000;
 pub(super) fn run(
     raft: &Raft,
     cluster_id: &str,
-    messages: &Receiver<Message>,
+    inbox: &mut Inbox<'_>,
     clock: Clock,
     led_until: Instant,
 ) {
@@ -33,8 +33,13 @@ pub(super) fn run(
         return;
     };
     tracing::info!("Redirecting brokers to node {successor} for {ms} ms before this pod ends");
-    let receive = |ms| messages.recv_timeout(Duration::from_millis(ms)).ok();
-    while let Some(message) = left_ms().and_then(receive) {
+    let mut receive = |ms| {
+        inbox.wait(Duration::from_millis(ms)).ok()?;
+        inbox
+            .take(Lane::Ordinary)
+            .or_else(|| inbox.take(Lane::Urgent))
+    };
+    while let Some(message) = left_ms().and_then(&mut receive) {
         if let Message::Request { request, reply, .. } = message
             && let Some(answer) = respond(raft, cluster_id, successor, &request)
         {

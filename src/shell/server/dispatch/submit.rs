@@ -31,7 +31,7 @@ fn too_busy() -> ApiError {
 }
 
 /// Passes a request to the core. Returns once the request is in the core's queue, so that the
-/// requests of a connection keep their order; only lookups of host names take place afterwards.
+/// requests of a connection enter it in their order; only lookups of host names take place later.
 pub(super) async fn submit(
     core: &Arc<dyn Core>,
     budget: &Budget,
