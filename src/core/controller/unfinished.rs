@@ -1,9 +1,12 @@
 //! The state of requests that need several steps, and their queue.
 
 use std::collections::VecDeque;
+use std::vec;
 
-use kafka_protocol::messages::BrokerRegistrationRequest;
 use kafka_protocol::messages::elect_leaders_response::ReplicaElectionResult;
+use kafka_protocol::messages::{
+    BrokerRegistrationRequest, alter_partition_request, alter_partition_response,
+};
 
 use super::Request;
 use super::partitions::leaders::ElectionType;
@@ -16,10 +19,17 @@ pub struct Work(pub(super) Kind);
 
 #[derive(Clone, Debug)]
 pub(super) enum Kind {
+    AlterIsrs(Box<AlteringIsrs>),
     Elect(Electing),
     Compare(Results),
     Register(Box<Registering>),
     Unregister(Unregistering),
+}
+
+impl From<AlteringIsrs> for Work {
+    fn from(left: AlteringIsrs) -> Self {
+        Self(Kind::AlterIsrs(Box::new(left)))
+    }
 }
 
 impl From<Electing> for Work {
@@ -57,8 +67,11 @@ pub struct WorkQueue {
 }
 
 impl WorkQueue {
-    /// Limit of unfinished requests.
+    /// Limit of unfinished requests, without AlterPartition.
     pub const COUNT_MAX: usize = 64;
+    /// Limit of unfinished AlterPartition requests, of which each broker has one open. It is
+    /// separate, so that they never keep a broker from registering.
+    pub const ISR_REQUESTS_MAX: usize = 1_000;
     /// Limit of elections among them: each collects a response about all partitions.
     const ELECTIONS_MAX: usize = 2;
     /// Limit of unclean elections that wait for a comparison. A broker with a short
@@ -67,6 +80,26 @@ impl WorkQueue {
 
     pub(super) fn pending(&self) -> bool {
         !self.queue.is_empty()
+    }
+
+    fn isr_requests(&self) -> impl Iterator<Item = (Ticket, &AlteringIsrs)> {
+        self.queue
+            .iter()
+            .filter_map(|(ticket, work)| match &work.0 {
+                Kind::AlterIsrs(altering) => Some((*ticket, &**altering)),
+                _ => None,
+            })
+    }
+
+    pub(super) fn has_isr_changes_of(&self, broker: NodeId) -> bool {
+        let mut requests = self.isr_requests();
+        requests.any(|(_, altering)| altering.sender == broker)
+    }
+
+    /// The unfinished AlterPartition requests, each with the number of its decided partitions.
+    pub fn isr_progress(&self) -> impl Iterator<Item = (Ticket, usize)> {
+        let requests = self.isr_requests();
+        requests.map(|(ticket, altering)| (ticket, altering.decided))
     }
 
     fn elections(&self) -> impl Iterator<Item = &Results> {
@@ -93,8 +126,10 @@ impl WorkQueue {
     /// Must be checked before its first step, which may write records.
     #[must_use]
     pub fn has_slot(&self, request: &Request) -> bool {
-        let has_slot = self.queue.len() < Self::COUNT_MAX;
+        let isr_requests = self.isr_requests().count();
+        let has_slot = self.queue.len() - isr_requests < Self::COUNT_MAX;
         match request {
+            Request::AlterPartition(_) => isr_requests < Self::ISR_REQUESTS_MAX,
             Request::BrokerRegistration(_) | Request::UnregisterBroker(_) => has_slot,
             Request::ElectLeaders(body) => {
                 let scans = self
@@ -132,6 +167,22 @@ impl WorkQueue {
         self.wake();
         self.queue.drain(..).map(|(ticket, _)| ticket)
     }
+}
+
+/// An AlterPartition request between two slices.
+#[derive(Clone, Debug)]
+pub(in crate::controller) struct AlteringIsrs {
+    pub(super) sender: NodeId,
+    pub(super) epoch: BrokerEpoch,
+    pub(super) version: i16,
+    /// One for each topic that has begun.
+    pub(super) results: Vec<alter_partition_response::TopicData>,
+    /// What is left of the last of these topics.
+    pub(super) partitions: vec::IntoIter<alter_partition_request::PartitionData>,
+    /// The topics after it.
+    pub(super) topics: vec::IntoIter<alter_partition_request::TopicData>,
+    /// The number of partitions in `results`.
+    pub(super) decided: usize,
 }
 
 /// An election of all partitions that need one.

@@ -11,7 +11,7 @@ pub use super::unfinished::{Work, WorkQueue};
 
 use super::brokers::heartbeat::BrokerRollback;
 use super::brokers::{register_broker, unregister};
-use super::partitions::elect_leaders;
+use super::partitions::{alter_partition, elect_leaders};
 use super::unfinished::Kind;
 use super::{Reply, SoftState, View};
 use crate::records::VersionedRecord;
@@ -36,7 +36,7 @@ pub struct Step {
 /// unclean elections two of them would elect each other for ever.
 pub fn step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
     let broker = match &soft.works.queue.front()?.1.0 {
-        Kind::Elect(_) | Kind::Compare(_) => None,
+        Kind::AlterIsrs(_) | Kind::Elect(_) | Kind::Compare(_) => None,
         Kind::Register(left) => Some(left.broker()),
         Kind::Unregister(left) => Some(left.broker()),
     };
@@ -47,7 +47,10 @@ pub fn step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
     let before = broker.map(|id| soft.broker_state(id));
     // During a handover, the step checks no comparison, so it must get another turn.
     let may_park = matches!(work.0, Kind::Compare(_)) && !soft.handovers.pending();
+    // An AlterPartition must end before the next one of its broker begins.
+    let keeps_turn = broker.is_some() || matches!(work.0, Kind::AlterIsrs(_));
     let decided = match work.0 {
+        Kind::AlterIsrs(left) => Ok(alter_partition::step(view, soft, *left)),
         Kind::Compare(left) => Ok(elect_leaders::compare(view, soft, left)),
         Kind::Elect(left) => elect_leaders::step(view, soft, left),
         Kind::Register(left) => register_broker::step(view, soft, *left),
@@ -56,12 +59,12 @@ pub fn step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
     let (records, answer) = match decided {
         Ok(decision) => match decision.unfinished {
             Some(left) => {
-                match broker {
-                    Some(_) => soft.works.queue.push_front((ticket, left)),
-                    None if may_park && decision.records.is_empty() => {
-                        soft.works.parked.push((ticket, left));
-                    }
-                    None => soft.works.queue.push_back((ticket, left)),
+                if keeps_turn {
+                    soft.works.queue.push_front((ticket, left));
+                } else if may_park && decision.records.is_empty() {
+                    soft.works.parked.push((ticket, left));
+                } else {
+                    soft.works.queue.push_back((ticket, left));
                 }
                 (decision.records, None)
             }

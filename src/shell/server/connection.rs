@@ -14,7 +14,7 @@ use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc::error::TryRecvError;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::sync::{Semaphore, SemaphorePermit, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit, oneshot, watch};
 use tokio::time::{Instant, Sleep, sleep_until, timeout};
 
 use super::client::Peer;
@@ -34,6 +34,8 @@ const READ_BYTES_MIN: usize = 1024;
 const BUFFER_KEPT_BYTES: usize = 64 * 1024;
 /// How long a client may take for its first login.
 const LOGIN_TIME_MAX: Duration = Duration::from_secs(30);
+/// If commits are slow, further bulk requests start after this time, to share the next commit.
+const BULK_TURN_MAX: Duration = Duration::from_millis(250);
 /// The idle time without `connections.max.idle.ms`.
 const FOREVER: Duration = Duration::from_secs(365 * 24 * 3600);
 
@@ -77,6 +79,8 @@ pub(crate) struct Cost {
     /// The next request is not read before the response is sent.
     pub(crate) blocks_next: bool,
     pub(crate) work: Option<HeavyWork>,
+    /// It also needs a turn of [`HeavyWork::Bulk`].
+    pub(crate) is_bulk: bool,
 }
 
 /// Executes requests.
@@ -128,6 +132,17 @@ struct Started<'a> {
     response: PendingResponse,
     _memory: Reservation,
     _slot: Option<SemaphorePermit<'a>>,
+    _bulk_turn: Option<oneshot::Sender<()>>,
+}
+
+/// Ends the turn when the result is dropped, or after [`BULK_TURN_MAX`].
+fn limit_bulk_turn(turn: OwnedSemaphorePermit) -> oneshot::Sender<()> {
+    let (holder, dropped) = oneshot::channel();
+    tokio::spawn(async move {
+        let _ = timeout(BULK_TURN_MAX, dropped).await;
+        drop(turn);
+    });
+    holder
 }
 
 /// Serves a connection until it ends. The client still gets the responses to its earlier requests,
@@ -422,6 +437,30 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         Ok(Some(frame.split_off(LENGTH_BYTES).freeze()))
     }
 
+    async fn wait_for_turn(
+        &mut self,
+        work: HeavyWork,
+        memory: &Reservation,
+    ) -> Result<OwnedSemaphorePermit, Closing> {
+        let budget = &self.limits.budget;
+        // The response of the work before this one may need the memory that this request holds.
+        let holds = memory.bytes() > FREE_BYTES;
+        let stall = holds.then(|| budget.stall(Stalled::Request));
+
+        let deadline = Instant::now() + FOREVER;
+        let turn = wait_for(budget.exclusive(work), deadline, stall.as_ref()).await;
+        let turn = turn.map_err(|_| {
+            let reason = "its queued request held buffer memory while other connections were \
+                 waiting for it (queued.max.request.bytes)";
+            Closing::Garbage(reason.to_owned())
+        })?;
+
+        if self.is_closed().await {
+            return Err(quiet("the peer closed it"));
+        }
+        Ok(turn)
+    }
+
     async fn start(
         &mut self,
         request: S::Request,
@@ -431,22 +470,16 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         let (pipeline, limits) = (self.pipeline, self.limits);
         let slot = pipeline.slots.acquire().await.ok();
         let budget = &limits.budget;
+        let mut bulk_turn = None;
+        if cost.is_bulk {
+            let turn = self.wait_for_turn(HeavyWork::Bulk, &memory).await?;
+            bulk_turn = Some(limit_bulk_turn(turn));
+        }
         let mut working = None;
         if let Some(work) = cost.work {
-            // The response of the work before this one may need the memory that this request holds.
-            let holds = memory.bytes() > FREE_BYTES;
-            let stall = holds.then(|| budget.stall(Stalled::Request));
-            let deadline = Instant::now() + FOREVER;
-            let turn = wait_for(budget.exclusive(work), deadline, stall.as_ref()).await;
-            working = Some(turn.map_err(|_| {
-                let reason = "its queued request held buffer memory while other connections were \
-                     waiting for it (queued.max.request.bytes)";
-                Closing::Garbage(reason.to_owned())
-            })?);
-            if self.is_closed().await {
-                return Err(quiet("the peer closed it"));
-            }
+            working = Some(self.wait_for_turn(work, &memory).await?);
         }
+
         let response = match self.service.start(self.peer, request).await? {
             Response::Pending(response) => response,
             Response::Ready(bytes) => {
@@ -462,6 +495,7 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
             response,
             _memory: memory,
             _slot: slot,
+            _bulk_turn: bulk_turn,
         });
         Ok(())
     }

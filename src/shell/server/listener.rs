@@ -392,6 +392,7 @@ pub(super) mod tests {
 
         fn check(&self, _: &Peer, frame: Bytes) -> Result<(Cost, Bytes), Closing> {
             let cost = Cost {
+                is_bulk: false,
                 bytes: frame.len(),
                 blocks_next: false,
                 work: None,

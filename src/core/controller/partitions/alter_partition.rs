@@ -1,4 +1,16 @@
 //! AlterPartition (KIP-497, KIP-841, KIP-903): a leader reports its in-sync replicas.
+//!
+//! A broker reports all its pending changes at once: thousands, when another broker has returned.
+//! So the request is decided in slices, each of them like a request of its own, and the response
+//! follows the last one. A leader that reads "not applied" returns to its old ISR, and must never
+//! do so while the log has the new one:
+//!
+//! * The result of a slice is final. If the sender's epoch becomes stale, only the partitions of
+//!   the later slices get that error.
+//! * The requests of one broker are decided in their order. Otherwise a repeated request could be
+//!   rejected for a replica that is eligible when the slice of the first request has its turn.
+//! * The loss of the leadership fails the whole request with NOT_CONTROLLER. The broker then keeps
+//!   its changes pending, and repeats them.
 
 use std::collections::BTreeSet;
 
@@ -12,14 +24,15 @@ use super::partition_change::{Change, NO_LEADER_CHANGE, RECOVERED, RECOVERING};
 use super::rules::Rules;
 use crate::controller::brokers::register_broker::check_epoch;
 use crate::controller::safeguards::{DecisionDraft, IsrDecision, SafeguardPolicy, Safeguards};
+use crate::controller::unfinished::AlteringIsrs;
 use crate::controller::{Decision, Reply, SoftState, View};
 use crate::image::{FoundPartition, Partition, TopicRef};
-use crate::records::{PartitionChangeRecord, Record};
+use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
 use crate::types::ids::DIR_UNASSIGNED;
 use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
 
-/// Checks and changes each partition on its own. Their number is not limited: a broker reports all
-/// pending changes at once, and would repeat a rejected request forever.
+/// Checks and changes each partition on its own. Their number is not limited: a broker would repeat
+/// a rejected request forever.
 ///
 /// If the request names a partition again after changing it, the second change is rejected because
 /// the partition epoch has changed. Java computes both from the same state, which may write an ISR
@@ -33,38 +46,74 @@ pub(in crate::controller) fn decide(
     version: i16,
     request: AlterPartitionRequest,
 ) -> Result<Decision, ApiError> {
-    let id = NodeId(request.broker_id.0);
-    check_epoch(view, id, BrokerEpoch(request.broker_epoch))?;
+    let sender = NodeId(request.broker_id.0);
+    let epoch = BrokerEpoch(request.broker_epoch);
+    check_epoch(view, sender, epoch)?;
+
+    let altering = AlteringIsrs {
+        sender,
+        epoch,
+        version,
+        results: Vec::with_capacity(request.topics.len()),
+        topics: request.topics.into_iter(),
+        partitions: Vec::new().into_iter(),
+        decided: 0,
+    };
+    if soft.works.has_isr_changes_of(sender) {
+        return Ok(unfinished(Vec::new(), altering));
+    }
+    Ok(step(view, soft, altering))
+}
+
+/// Decides the next slice of a request, against the current state.
+pub(in crate::controller) fn step(
+    view: &View<'_>,
+    soft: &mut SoftState,
+    mut altering: AlteringIsrs,
+) -> Decision {
     let mut changes = Changes {
         view,
         records: soft.safeguards.draft(view),
         safeguards: &mut soft.safeguards,
-        sender: id,
-        version,
+        sender: altering.sender,
+        is_sender_stale: check_epoch(view, altering.sender, altering.epoch).is_err(),
+        version: altering.version,
         rules: Rules::new(SafeguardPolicy::of(view)),
         changed: BTreeSet::new(),
     };
-    let configs = ElectionConfigs::new(view);
-    let mut topics = Vec::with_capacity(request.topics.len());
-    for requested in request.topics {
-        let topic = view.image.topic_by_id(requested.topic_id);
-        let topic = topic.map(|it| (it, configs.of_topic(it)));
-        let wanted = requested.partitions.into_iter();
-        let partitions = wanted.map(|wanted| match topic {
-            Some((topic, config)) => changes.add(topic, config, wanted),
-            None => rejected(wanted.partition_index, ErrorCode::UnknownTopicId),
-        });
-        let partitions = partitions.collect();
-        let topic = reply::TopicData::default().with_topic_id(requested.topic_id);
-        topics.push(topic.with_partitions(partitions));
+    changes.add_slice(&mut altering);
+
+    let draft = changes.records;
+    soft.safeguards.on_isr_changes_decided(view, &draft);
+    let records = soft.safeguards.finish(view, draft);
+
+    if altering.partitions.len() + altering.topics.len() > 0 {
+        return unfinished(records, altering);
     }
-    let records = changes.records;
-    soft.safeguards.on_isr_changes_decided(view, &records);
-    let reply = AlterPartitionResponse::default().with_topics(topics);
-    Ok(Decision::loose(
-        soft.safeguards.finish(view, records),
-        Reply::AlterPartition(reply),
-    ))
+    let response = AlterPartitionResponse::default().with_topics(altering.results);
+    Decision::loose(records, Reply::AlterPartition(response))
+}
+
+fn unfinished(records: Vec<VersionedRecord>, altering: AlteringIsrs) -> Decision {
+    let unused_reply = Reply::AlterPartition(AlterPartitionResponse::default());
+    Decision::unfinished(records, unused_reply, altering)
+}
+
+impl AlteringIsrs {
+    /// Begins the next topic if the current one has no partition left. False after the last one.
+    fn advance(&mut self) -> bool {
+        if self.partitions.len() == 0 {
+            let Some(requested) = self.topics.next() else {
+                return false;
+            };
+            let result = reply::TopicData::default()
+                .with_topic_id(requested.topic_id)
+                .with_partitions(Vec::with_capacity(requested.partitions.len()));
+            self.results.push(result);
+            self.partitions = requested.partitions.into_iter();
+        }
+        true
+    }
 }
 
 fn rejected(index: i32, code: ErrorCode) -> reply::PartitionData {
@@ -73,11 +122,13 @@ fn rejected(index: i32, code: ErrorCode) -> reply::PartitionData {
         .with_error_code(code.code())
 }
 
-/// The changes of one request.
+/// The changes of one slice.
 struct Changes<'a, 's> {
     view: &'a View<'a>,
     safeguards: &'s mut Safeguards,
     sender: NodeId,
+    /// The broker has registered again, or was removed, since the first slice.
+    is_sender_stale: bool,
     version: i16,
     rules: Rules<'a>,
     /// The partitions that have a record.
@@ -86,6 +137,32 @@ struct Changes<'a, 's> {
 }
 
 impl Changes<'_, '_> {
+    fn add_slice(&mut self, altering: &mut AlteringIsrs) {
+        let configs = ElectionConfigs::new(self.view);
+        // These partitions are spread over the whole image, so each costs twice the usual time.
+        let mut left = self.view.settings.slice.div_ceil(2);
+
+        while left > 0 && altering.advance() {
+            let result = altering.results.last_mut().expect("a topic has begun");
+            let topic = self.view.image.topic_by_id(result.topic_id);
+            let topic = topic.map(|topic| (topic, configs.of_topic(topic)));
+
+            let count = altering.partitions.len().min(left);
+            for wanted in altering.partitions.by_ref().take(count) {
+                let index = wanted.partition_index;
+                result.partitions.push(match topic {
+                    _ if self.is_sender_stale => rejected(index, ErrorCode::StaleBrokerEpoch),
+                    Some((topic, config)) => self.add(topic, config, wanted),
+                    None => rejected(index, ErrorCode::UnknownTopicId),
+                });
+            }
+            altering.decided += count;
+
+            // A topic without partitions costs time too.
+            left -= count.max(1);
+        }
+    }
+
     fn add(
         &mut self,
         topic: TopicRef<'_>,

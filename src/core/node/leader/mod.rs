@@ -57,6 +57,14 @@ impl Node {
         }
     }
 
+    /// See [`works::WorkQueue::isr_progress`]. The simulation checks each slice by itself.
+    pub fn isr_progress(&self) -> Vec<(Ticket, usize)> {
+        match &self.leading {
+            Leading::Active { soft, .. } => soft.works.isr_progress().collect(),
+            _ => Vec::new(),
+        }
+    }
+
     pub(super) fn controller_request(
         &mut self,
         now: Now,

@@ -31,6 +31,10 @@ use crate::wire::envelope::{self, Forwarded, ParsedRequest};
 use crate::wire::frame::{self, API_VERSIONS_KEY, HeaderStart};
 use crate::wire::old_versions;
 
+/// The decoded size from which an AlterPartition is [`HeavyWork::Bulk`]: over a thousand
+/// partitions.
+const BULK_BYTES: usize = 512 << 10;
+
 mod api_versions;
 mod describe_cluster;
 pub(super) mod log_levels;
@@ -102,6 +106,7 @@ impl Service for Dispatch {
             // Until a client has logged in, each response decides whether the next one is accepted.
             blocks_next: peer.login.as_ref().is_some_and(|login| !login.is_idle()),
             work: None,
+            is_bulk: false,
         };
         if peer.awaits_raw_token() {
             return Ok((cost, CheckedFrame::Token(body)));
@@ -131,6 +136,7 @@ impl Service for Dispatch {
         // The response may repeat each item.
         cost.bytes += 2 * decoded;
         cost.blocks_next |= api.blocks_next;
+        cost.is_bulk = decoded >= BULK_BYTES && api.name == "AlterPartition";
         if api.describes {
             cost.work = Some(HeavyWork::Describe);
         } else if cost.bytes > FREE_BYTES {

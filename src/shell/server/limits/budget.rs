@@ -28,13 +28,20 @@ const WAIT_MAX: Duration = Duration::from_secs(2);
 
 const NEVER_CLOSED: &str = "the budget's semaphores are never closed";
 
-/// Work of which only one runs at a time.
+/// Enough to keep the core busy while the responses to others wait for their commit.
+const BULK_REQUESTS_MAX: usize = 4;
+
+/// Work that runs one at a time, or nearly so.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HeavyWork {
     /// Describing a large part of the metadata.
     Describe,
     /// Decoding a large request. Brokers send these, so they do not wait for descriptions.
     Decode,
+    /// An AlterPartition with thousands of partitions, until its response. When a broker returns,
+    /// all others send one at once. The core decides them in turn, and a decoded one is five times
+    /// as large as its frame. So only [`BULK_REQUESTS_MAX`] are decoded ahead.
+    Bulk,
 }
 
 /// The budget, shared by all connections.
@@ -44,6 +51,7 @@ pub(crate) struct Budget {
     units_max: u32,
     describing: Arc<Semaphore>,
     decoding: Arc<Semaphore>,
+    bulk: Arc<Semaphore>,
     stalls: Arc<Mutex<Stalls>>,
     /// [`WAIT_MAX`], except in tests.
     pub(crate) wait_max: Duration,
@@ -141,16 +149,18 @@ impl Budget {
             units_max,
             describing: Arc::new(Semaphore::new(1)),
             decoding: Arc::new(Semaphore::new(1)),
+            bulk: Arc::new(Semaphore::new(BULK_REQUESTS_MAX)),
             stalls: Arc::default(),
             wait_max: WAIT_MAX,
         }
     }
 
-    /// Waits until no other work of this kind runs; the result blocks the next until it is dropped.
+    /// Waits for a turn among the work of this kind; the turn ends when the result is dropped.
     pub(crate) async fn exclusive(&self, work: HeavyWork) -> OwnedSemaphorePermit {
         let semaphore = match work {
             HeavyWork::Describe => &self.describing,
             HeavyWork::Decode => &self.decoding,
+            HeavyWork::Bulk => &self.bulk,
         };
         let permit = Arc::clone(semaphore).acquire_owned().await;
         permit.expect(NEVER_CLOSED)

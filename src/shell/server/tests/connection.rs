@@ -63,6 +63,7 @@ impl Service for Arc<Fake> {
             bytes: if key == HEAVY { 700_000 } else { frame.len() },
             blocks_next: key == BLOCKING,
             work: matches!(key, DESCRIBE | LONG).then_some(HeavyWork::Describe),
+            is_bulk: key == PENDING && frame.len() > 10_000,
         };
         Ok((cost, frame))
     }
@@ -414,6 +415,29 @@ async fn heavy_work_runs_one_at_a_time_and_other_requests_pass() {
     let fake = Arc::clone(&gone.fake);
     assert!(matches!(gone.ended().await, Closing::Quiet(_)));
     assert_eq!(fake.started.load(Ordering::SeqCst), 0);
+}
+
+#[tokio::test]
+async fn bulk_requests_wait_for_a_turn_but_not_for_a_slow_commit() {
+    let budget = impatient();
+    let mut turns = Vec::new();
+    for _ in 0..4 {
+        turns.push(budget.exclusive(HeavyWork::Bulk).await);
+    }
+    let (mut bulk, mut light) = (with(&budget), with(&budget));
+    bulk.send(&request(PENDING, 1, 20_000)).await;
+    light.send(&request(ECHO, 2, 0)).await;
+    assert_eq!(light.next().await, 2);
+    assert_eq!(bulk.fake.started.load(Ordering::SeqCst), 0);
+
+    // The request takes this turn, and returns it although it never gets a response.
+    turns.pop();
+    while bulk.fake.started.load(Ordering::SeqCst) == 0 {
+        tokio::task::yield_now().await;
+    }
+    let next_turn = budget.exclusive(HeavyWork::Bulk);
+    let next_turn = timeout(Duration::from_secs(60), next_turn);
+    assert!(next_turn.await.is_ok());
 }
 
 #[tokio::test]

@@ -252,7 +252,7 @@ fn same_leader_in_a_new_epoch_is_no_error() {
 }
 
 #[test]
-fn number_of_changed_partitions_is_not_limited() {
+fn any_number_of_partitions_is_changed_in_slices() {
     let count = RECORDS_PER_OPERATION_MAX + 1;
     let mut world = world(|_| {});
     let many = PartitionRecord {
@@ -265,9 +265,17 @@ fn number_of_changed_partitions_is_not_limited() {
     request.topics[0].topic_id = Uuid::from_u128(0x71);
     let each = |index| wanted(&[1]).with_partition_index(index);
     request.topics[0].partitions = (0..count as i32).map(each).collect();
-    let decision = world.decide(3, Request::AlterPartition(request)).unwrap();
-    assert_eq!(decision.records.len(), count);
-    assert!(!decision.atomic, "more than one batch");
+
+    let (steps, answer) = world.steps_of(3, Request::AlterPartition(request));
+    assert_eq!(steps, [[1_000; 10].as_slice(), &[1]].concat());
+    let reply = reply!(answer.unwrap(), AlterPartition);
+    let results = reply.topics[0].partitions.iter();
+    let changed = results.filter(|result| result.error_code == 0 && result.partition_epoch == 8);
+    assert!(
+        changed
+            .map(|result| result.partition_index)
+            .eq(0..count as i32)
+    );
 }
 
 /// The first change completes a reassignment from 1 and 2 to 1 and 3. Computed from the same old
