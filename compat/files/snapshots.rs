@@ -5,8 +5,14 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use kafka_protocol::messages::IncrementalAlterConfigsRequest;
+use kafka_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
+
 use crate::harness::{
-    Builder, CONTROLLER, Cluster, Kind, SOLE_BROKER, extends_cluster, is_full, phrase, rows, until,
+    Builder, CONTROLLER, Cluster, Kind, SOLE_BROKER, call, connect, extends_cluster, is_full,
+    phrase, rows, until,
 };
 
 const DUMP: &str = "org.apache.kafka.tools.DumpLogSegments";
@@ -19,6 +25,53 @@ fn each_kind_continues_on_log_truncated_by_the_other() {
     for kinds in rows(&[[kraftd, java, kraftd]], &[[java, kraftd, java]]) {
         take_turns(kinds);
     }
+}
+
+/// Above 100 MB, the default retention deletes snapshots between the oldest and the newest one.
+#[runs::in_long_form]
+fn java_continues_on_a_directory_that_keeps_the_last_hour() {
+    let builder = Builder::standalone(Kind::Kraftd).sole_broker("4.4.0");
+    let mut cluster = Listed {
+        cluster: builder.launch(&[]),
+        topics: Vec::new(),
+    };
+    cluster.job("create", &["before", "1", "retention.ms=60000"]);
+    cluster.wait_led(1);
+
+    let mut stream = connect(cluster.port(CONTROLLER), None).expect("a connection");
+    for round in 0..40 {
+        let response = call(&mut stream, 1, &large_write(round)).expect("a response");
+        assert_eq!(response.responses[0].error_code, 0, "{response:?}");
+    }
+    let snapshot_count = |cluster: &Cluster| {
+        let names = names(&cluster.metadata_dir(CONTROLLER));
+        names
+            .iter()
+            .filter(|name| name.ends_with(".checkpoint"))
+            .count()
+    };
+    cluster[CONTROLLER].until_says(phrase("but not the log before it"));
+    cluster.stop(CONTROLLER);
+    assert_eq!(first_segment(&cluster), 0);
+    assert!(snapshot_count(&cluster) <= 3);
+
+    cluster.restart_as(CONTROLLER, Kind::Java("4.4.0"));
+    cluster.job("create", &["after", "1", "retention.ms=60000"]);
+    cluster.wait_led(2);
+}
+
+/// Writes 3 MB of configs that no node reads.
+fn large_write(round: usize) -> IncrementalAlterConfigsRequest {
+    let configs = (0..100).map(|number| {
+        AlterableConfig::default()
+            .with_name(format!("padding.{number}").into())
+            .with_value(Some(format!("{round:030000}").into()))
+    });
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(4)
+        .with_resource_name(CONTROLLER.to_string().into())
+        .with_configs(configs.collect());
+    IncrementalAlterConfigsRequest::default().with_resources(vec![resource])
 }
 
 /// A cluster with the topics that its broker listed last.

@@ -155,6 +155,7 @@ fn node(at: usize, image: &Image, settings: Settings) -> Node {
         stored: StoredFiles {
             snapshots: vec![snapshot],
             log_bytes: 0,
+            free_bytes: None,
         },
         registration: register_controller::own(&settings, own.key.directory, vec![listener]),
         settings,

@@ -53,7 +53,7 @@ fn add_snapshot(id: OffsetAndEpoch) -> impl Fn(&mut State, Option<&Completion>, 
         let file = memory.content(&snapshot::path(&partition(), id));
         let bytes = match completion {
             Some(
-                Completion::SnapshotWritten(_)
+                Completion::SnapshotWritten { .. }
                 | Completion::SnapshotReceived { outcome: Ok(_), .. },
             ) => Some(file.expect("a completed snapshot")),
             Some(_) => None,

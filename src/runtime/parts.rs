@@ -9,7 +9,7 @@ use kraftd_core::controller::brokers::register_controller::{self, Registration};
 use kraftd_core::controller::configs::policies::Policies;
 use kraftd_core::controller::security::authorize::AuthorizerRules;
 use kraftd_core::image::Image;
-use kraftd_core::node::{Parts, RetentionRules, SnapshotRules, StoredFiles};
+use kraftd_core::node::{Parts, REPLAYABLE_MS, RetentionRules, SnapshotRules, StoredFiles};
 use kraftd_core::raft::{ControlRecord, Raft, RaftConfig, RecoveryOptions, VoterNode};
 use kraftd_core::records::ControllerEndpoint;
 use kraftd_core::types::features::{KRAFT_VERSION, METADATA_VERSION};
@@ -71,6 +71,7 @@ pub(super) fn build(
         stored: StoredFiles {
             snapshots: opened.recovered.stored.clone(),
             log_bytes: opened.recovered.log_bytes,
+            free_bytes: opened.recovered.free_bytes,
         },
         settings,
         seed,
@@ -240,6 +241,7 @@ pub(super) fn retention(config: &Config) -> RetentionRules {
     RetentionRules {
         bytes_max: u64::try_from(config.snapshots.retention_bytes).ok(),
         ms_max: u64::try_from(config.snapshots.retention_ms).ok(),
+        replayable_ms: (!config.snapshots.is_retention_set).then_some(REPLAYABLE_MS),
     }
 }
 

@@ -38,6 +38,9 @@ pub enum Command {
     /// Removes segments below the end of this durable snapshot, and older snapshots: renames them
     /// now and deletes them later or at the next start. Completes with `LogStartMoved`.
     MoveLogStart { token: Token, to: OffsetAndEpoch },
+    /// Removes a snapshot between the oldest and the newest one: renames it now and deletes it
+    /// later. No completion: if it survives a crash, it is still a valid snapshot.
+    DeleteSnapshot(OffsetAndEpoch),
     /// Replaces `quorum-state` and its second copy. Completes with `QuorumStateSaved`.
     SaveQuorumState { token: Token, state: QuorumState },
     /// Saves that everything below `commit.offset` is committed. No completion. It is written when
@@ -117,7 +120,11 @@ pub enum Completion {
         token: Token,
         chunk: SnapshotChunk,
     },
-    SnapshotWritten(StoredSnapshot),
+    SnapshotWritten {
+        stored: StoredSnapshot,
+        /// The free space of the disk before the write, if the file system reports it.
+        free_bytes: Option<u64>,
+    },
     /// The snapshot could not be written and left no file. Nothing is lost: the log still has
     /// everything.
     SnapshotNotWritten {
@@ -207,6 +214,8 @@ pub struct Recovered {
     /// The same with size and age, including the bootstrap snapshot, for retention.
     pub stored: Vec<StoredSnapshot>,
     pub log_bytes: u64,
+    /// The free space of the disk, if the file system reports it.
+    pub free_bytes: Option<u64>,
     /// The saved commit offset, if there is one.
     pub commit: Option<OffsetAndEpoch>,
     /// Control records with their offsets, ascending: of the newest snapshot (or of 0-0, at offset

@@ -100,9 +100,9 @@ pub(super) const KEYS: &[Key] = &[
         .below(1_000, RiskyUnlessZero, "writes snapshots continuously")
         .about("Time after which a snapshot is written; 0: only by size"),
     key("metadata.max.retention.bytes", Long, "104857600")
-        .about("Size limit of log plus snapshots; the oldest are deleted; -1: no limit"),
+        .about("Size limit of log plus snapshots; -1: no limit; if set, the last hour can go"),
     key("metadata.max.retention.ms", Long, "604800000")
-        .about("Age at which old snapshots are deleted; -1: never"),
+        .about("Age at which old snapshots are deleted; -1: never; if set, the last hour can go"),
     key("metadata.max.idle.interval.ms", Int, "500").min(0)
         .below(100, RiskyUnlessZero, "writes more than ten records a second")
         .about("Time between no-op records while nothing changes; 0: none"),
@@ -165,7 +165,7 @@ pub(super) const KEYS: &[Key] = &[
     key("connection.failed.authentication.delay.ms", Int, "100").min(0)
         .about("Delay before responding to a failed authentication"),
     key("queued.max.requests", Int, "500").min(1)
-        .about("Maximum queued requests before kraftd stops reading more"),
+        .about("Maximum queued requests; heartbeats and Raft requests may have as many again"),
     key("queued.max.request.bytes", Long, "-1")
         .about("Memory for queued requests and responses; -1: 128 MiB"),
     key("socket.request.max.bytes", Int, "104857600").min(1)

@@ -50,6 +50,8 @@ pub struct Node {
     /// Set if periodic work failed and ended the last leadership of this node: how often it was
     /// skipped since.
     pub(super) skipped_work: Option<u64>,
+    /// Committed batches in memory wait for the next [`Event::WakeUp`].
+    pub(super) is_replay_paused: bool,
     pub(super) counters: Counters,
     vitals: Vitals,
     pub(super) stopping: bool,
@@ -105,6 +107,7 @@ impl Node {
             ports: PortProber::default(),
             audit: AuditLog::default(),
             skipped_work: None,
+            is_replay_paused: false,
             counters: Counters::default(),
             vitals: Vitals::default(),
             stopping: false,
@@ -137,6 +140,9 @@ impl Node {
             Event::Disk(completion) => self.disk_completed(now, completion, effects),
             Event::WakeUp => {
                 self.drive(now, Input::WakeUp, effects);
+                if self.is_replay_paused {
+                    self.replay_more(now, effects);
+                }
                 self.continue_gap(now, effects);
                 self.run_periodic(now, effects);
                 self.check_retention(now, effects);
@@ -299,6 +305,7 @@ impl Node {
             return self.raft.next_wakeup();
         }
         let periodic = match &self.leading {
+            _ if self.is_replay_paused => Instant(0),
             Leading::Active { soft, .. } if self.can_run_periodic() => self.periodic_due(soft),
             Leading::Activating { .. } if self.can_run_periodic() => Instant(0),
             _ if self.stands_by() => self.ports.due(),
@@ -532,7 +539,10 @@ impl Node {
                     None => self.halt_for_completion(token, effects),
                 }
             }
-            Completion::SnapshotWritten(stored) => self.snapshot_written(now, stored, effects),
+            Completion::SnapshotWritten { stored, free_bytes } => {
+                self.snapshots.stored.free_bytes = free_bytes;
+                self.snapshot_written(now, stored, effects);
+            }
             Completion::SnapshotNotWritten { id, reason } => {
                 self.snapshots.not_written(now.instant, id, &reason);
             }

@@ -45,7 +45,7 @@ pub use interface::{
     Answer, Effect, Event, FailedLoad, Loaded, Parts, PeerAnswer, Published, Request,
 };
 pub use responses::validate;
-pub use snapshots::retention::{RetentionRules, StoredFiles};
+pub use snapshots::retention::{REPLAYABLE_MS, RetentionRules, StoredFiles};
 pub use snapshots::snapshot_state::SnapshotRules;
 pub use status::counters::Counters;
 pub use status::{BrokersState, Connection, Election, Reachability, Replica, SourceState, Status};

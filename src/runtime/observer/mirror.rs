@@ -253,7 +253,9 @@ impl Mirror {
         if !self.copy.add_snapshot(self.source.dir(), id)? {
             return Ok(());
         }
-        let RetentionRules { bytes_max, ms_max } = self.retention;
+        let RetentionRules {
+            bytes_max, ms_max, ..
+        } = self.retention;
         while let Some(next) = self.copy.extent().next_start() {
             let age = self.copy.copied_at(next).map_or(0, |at| age_ms(at, now));
             if bytes_max.is_none_or(|max| self.copy.bytes() <= max)

@@ -178,6 +178,8 @@ fn snapshots(values: &Values) -> Snapshots {
         interval_ms: (interval > 0).then_some(interval),
         retention_bytes: values.number("metadata.max.retention.bytes"),
         retention_ms: values.number("metadata.max.retention.ms"),
+        is_retention_set: values.is_set("metadata.max.retention.bytes")
+            || values.is_set("metadata.max.retention.ms"),
     }
 }
 

@@ -171,6 +171,8 @@ pub struct Snapshots {
     pub retention_bytes: i64,
     /// `metadata.max.retention.ms` of snapshots; negative: no limit.
     pub retention_ms: i64,
+    /// Whether the operator has set either of the two.
+    pub is_retention_set: bool,
 }
 
 /// `authorizer.class.name`, when it names Kafka's standard authorizer.

@@ -13,8 +13,8 @@ use crate::node::metadata::Stop;
 use crate::types::features::UnsupportedVersion;
 use crate::types::{Epoch, Now, Offset, OffsetAndEpoch};
 
-/// Limit of one read of the log for the replay.
-const REPLAY_BYTES_MAX: usize = 4 << 20;
+/// Limit of one read of the log for the replay. Its records are replayed in one step.
+const REPLAY_BYTES_MAX: usize = 128 << 10;
 
 impl Node {
     /// Checks the first image, and the bootstrap records while the log is empty.
@@ -68,6 +68,11 @@ impl Node {
             .map(|_| self.newest_image().topic_count())
     }
 
+    /// The end of the replayed records. During a long replay, it is ahead of the published image.
+    pub fn replayed_end(&self) -> Offset {
+        self.metadata.working().end()
+    }
+
     /// All records below `end` are committed.
     pub(in crate::node) fn records_committed(
         &mut self,
@@ -100,8 +105,10 @@ impl Node {
         self.register_self(now, effects);
     }
 
-    /// Replays committed batches: from memory as far as possible, then from the disk.
+    /// Replays committed batches: from memory as far as possible, then from the disk. It pauses
+    /// after a slice of records, so that this node keeps fetching and voting.
     pub(in crate::node) fn replay_more(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        self.is_replay_paused = false;
         if self.disk.is_reading_for_replay() || self.halted || self.leading.writer().is_some() {
             return;
         }
@@ -112,9 +119,15 @@ impl Node {
         {
             self.snapshots.add_committed(bytes);
         }
+        let slice_end = self.replayed_end().plus(self.settings.slice as i64);
         while !self.metadata.is_replayed()
             && let Some(batch) = self.disk.batch(self.metadata.working().end())
         {
+            if self.replayed_end() >= slice_end {
+                self.is_replay_paused = true;
+                return;
+            }
+
             let bytes = batch.len();
             match self.metadata.replay_batches(batch) {
                 Ok(Stop::NotCommitted) => break,

@@ -14,6 +14,7 @@ pub(super) mod snapshot_state;
 
 use std::sync::Arc;
 
+use self::retention::Deletion;
 use self::snapshot_state::CHECK_INTERVAL_MS;
 use super::core::Node;
 use super::interface::{Effect, FailedLoad, Loaded};
@@ -152,16 +153,35 @@ impl Node {
         }
     }
 
-    /// Deletes the oldest snapshot, and the log up to the end of the next one, if a limit is
-    /// exceeded.
+    /// Deletes what the retention does not keep.
     fn delete_old_snapshots(&mut self, now: Now, effects: &mut Vec<Effect>) {
         if self.stopping || self.halted || self.snapshots.new_start.is_some() {
             return;
         }
         let rules = self.snapshots.rules.retention;
-        let Some((to, why)) = self.snapshots.stored.next_start(rules, now.wall) else {
-            return;
-        };
+        while let Some((deletion, why)) = self.snapshots.stored.next_deletion(rules, now.wall) {
+            match deletion {
+                Deletion::Before(to) => return self.move_log_start(now, to, &why, effects),
+                Deletion::Only(id) => {
+                    tracing::info!(
+                        "Deleting the snapshot {id}, but not the log before it: {why}, and the \
+                         last hour stays replayable because metadata.max.retention.* is not set"
+                    );
+                    self.snapshots.stored.forget(id);
+                    effects.push(Effect::Disk(Command::DeleteSnapshot(id)));
+                }
+            }
+        }
+    }
+
+    /// Deletes the log and the snapshots before the snapshot `to`.
+    fn move_log_start(
+        &mut self,
+        now: Now,
+        to: OffsetAndEpoch,
+        why: &str,
+        effects: &mut Vec<Effect>,
+    ) {
         self.snapshots.new_start = Some(to);
         self.drive(now, Input::Clean(to), effects);
         if self.raft.log_start() != to.offset {

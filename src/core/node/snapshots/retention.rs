@@ -1,11 +1,21 @@
 //! When to delete snapshots and the log before them (KIP-630).
 //!
-//! The oldest snapshot is deleted if log and snapshots exceed the size limit, or if its newest
-//! record exceeds the age limit; the log then starts at the end of the next snapshot. The newest
-//! snapshot is never deleted. The bootstrap snapshot counts, too.
+//! Kafka's rule: the oldest snapshot is deleted if log and snapshots exceed the size limit, or if
+//! its newest record exceeds the age limit; the log then starts at the end of the next snapshot.
+//! The newest snapshot is never deleted. The bootstrap snapshot counts, too.
+//!
+//! In a large cluster, two snapshots exceed the default size limit. Each new one would erase the
+//! history, and incidents cause snapshots. So with the default limits and enough free space, the
+//! snapshot from which the last hour replays stays, and those after it are deleted instead.
 
 use crate::disk::StoredSnapshot;
 use crate::types::{OffsetAndEpoch, Timestamp};
+
+/// How long the log stays replayable with the default retention.
+pub const REPLAYABLE_MS: u64 = 3_600_000;
+
+/// With less free space than this and two snapshots, Kafka's rule applies. It is a whole segment.
+const FREE_BYTES_MIN: u64 = 1 << 30;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RetentionRules {
@@ -13,6 +23,17 @@ pub struct RetentionRules {
     pub bytes_max: Option<u64>,
     /// `metadata.max.retention.ms`; `None`: no limit.
     pub ms_max: Option<u64>,
+    /// How long the log stays replayable despite these limits; `None` if the operator has set one.
+    pub replayable_ms: Option<u64>,
+}
+
+/// What the retention deletes next.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Deletion {
+    /// The log and the snapshots before this snapshot.
+    Before(OffsetAndEpoch),
+    /// Only this snapshot, which is neither the oldest nor the newest one.
+    Only(OffsetAndEpoch),
 }
 
 /// Snapshots and log on disk.
@@ -22,16 +43,23 @@ pub struct StoredFiles {
     pub snapshots: Vec<StoredSnapshot>,
     /// Size of the log, with appends that are not durable yet.
     pub log_bytes: u64,
+    /// The free space of the disk before the last snapshot, or else at the start; `None` if it is
+    /// unknown.
+    pub free_bytes: Option<u64>,
 }
 
 impl StoredFiles {
     /// Adds a durable snapshot, or replaces it.
     pub(super) fn add(&mut self, snapshot: StoredSnapshot) {
-        self.snapshots.retain(|other| other.id != snapshot.id);
+        self.forget(snapshot.id);
         let at = self
             .snapshots
             .partition_point(|other| other.id < snapshot.id);
         self.snapshots.insert(at, snapshot);
+    }
+
+    pub(super) fn forget(&mut self, id: OffsetAndEpoch) {
+        self.snapshots.retain(|other| other.id != id);
     }
 
     /// 0 without a snapshot.
@@ -45,8 +73,51 @@ impl StoredFiles {
         self.log_bytes = self.log_bytes.saturating_sub(log_bytes);
     }
 
-    /// If the oldest snapshot is to be deleted: the snapshot after it, and why.
-    pub(super) fn next_start(
+    /// The next deletion, and why.
+    pub(super) fn next_deletion(
+        &self,
+        rules: RetentionRules,
+        now: Timestamp,
+    ) -> Option<(Deletion, String)> {
+        let (next, why) = self.next_start(rules, now)?;
+
+        let needed_bytes = FREE_BYTES_MIN.saturating_add(self.newest_bytes().saturating_mul(2));
+        let has_space = self.free_bytes.is_some_and(|free| free > needed_bytes);
+        // A time far ahead is that of a wrong clock, and must not keep the log until then.
+        let is_within = |period_ms| {
+            let time = self.snapshots[1].last_timestamp;
+            time.is_some_and(|time| time.0.abs_diff(now.0) < period_ms)
+        };
+
+        match rules.replayable_ms {
+            Some(period_ms) if has_space && is_within(period_ms) => {
+                Some((Deletion::Only(self.needless_snapshot(period_ms)?), why))
+            }
+            _ => Some((Deletion::Before(next), why)),
+        }
+    }
+
+    /// A snapshot between the oldest and the newest one that no replay of the last period needs.
+    ///
+    /// The first snapshot of the period after the oldest one stays, to replace it later. Without
+    /// that, the log of a cluster with frequent snapshots would grow for ever.
+    fn needless_snapshot(&self, period_ms: u64) -> Option<OffsetAndEpoch> {
+        let [oldest, between @ .., _newest] = &self.snapshots[..] else {
+            return None;
+        };
+        let oldest_time = oldest.last_timestamp.unwrap_or_default();
+        let is_of_next_period = |snapshot: &&StoredSnapshot| {
+            let time = snapshot.last_timestamp;
+            time.is_some_and(|time| time.0.abs_diff(oldest_time.0) >= period_ms)
+        };
+        let successor = between.iter().find(is_of_next_period);
+
+        let needless = between.iter().find(|snapshot| Some(*snapshot) != successor);
+        needless.map(|snapshot| snapshot.id)
+    }
+
+    /// If Kafka's rule deletes the oldest snapshot: the snapshot after it, and why.
+    fn next_start(
         &self,
         rules: RetentionRules,
         now: Timestamp,
@@ -95,6 +166,7 @@ mod tests {
         StoredFiles {
             snapshots: snapshots.collect(),
             log_bytes,
+            free_bytes: None,
         }
     }
 
@@ -102,6 +174,7 @@ mod tests {
         RetentionRules {
             bytes_max: u64::try_from(bytes).ok(),
             ms_max: u64::try_from(ms).ok(),
+            replayable_ms: None,
         }
     }
 
@@ -158,6 +231,91 @@ mod tests {
         stored.snapshots[0].last_timestamp = None;
         assert_eq!(stored.next_start(rules(-1, 0), Timestamp(9_000)), None);
         assert!(stored.next_start(rules(10, 0), Timestamp(9_000)).is_some());
+    }
+
+    const MINUTE_MS: i64 = 60_000;
+    const SNAPSHOT_BYTES: u64 = 60 << 20;
+
+    /// Writes a snapshot at each of these minutes, which is also its offset, and applies the
+    /// default retention. Returns the minutes of the snapshots that are left after each.
+    fn left_after(minutes: impl Iterator<Item = i64>, free_bytes: Option<u64>) -> Vec<Vec<i64>> {
+        let rules = RetentionRules {
+            replayable_ms: Some(REPLAYABLE_MS),
+            ..rules(100 << 20, 7 * 24 * 60 * MINUTE_MS)
+        };
+        let mut files = StoredFiles {
+            free_bytes,
+            ..StoredFiles::default()
+        };
+
+        let mut left = Vec::new();
+        for minute in minutes {
+            let now = Timestamp(minute * MINUTE_MS);
+            files.add(StoredSnapshot {
+                id: id(minute),
+                bytes: SNAPSHOT_BYTES,
+                last_timestamp: Some(now),
+            });
+            while let Some((deletion, _)) = files.next_deletion(rules, now) {
+                match deletion {
+                    Deletion::Before(id) => files.removed(id, 0),
+                    Deletion::Only(id) => files.forget(id),
+                }
+            }
+            left.push(
+                files
+                    .snapshots
+                    .iter()
+                    .map(|kept| kept.id.offset.0)
+                    .collect(),
+            );
+        }
+        left
+    }
+
+    #[test]
+    fn burst_of_snapshots_leaves_the_one_before_it_and_the_newest() {
+        let left = left_after([1, 2, 3, 4].into_iter(), Some(u64::MAX));
+        assert_eq!(left, [&[1][..], &[1, 2], &[1, 3], &[1, 4]]);
+    }
+
+    #[test]
+    fn last_hour_stays_with_three_snapshots_at_any_rate() {
+        for interval in [1, 7, 45, 60, 61, 200] {
+            let minutes = (0..2_000).step_by(interval);
+            for (now, left) in minutes.clone().zip(left_after(minutes, Some(u64::MAX))) {
+                let age = now - left[0];
+                assert!(age >= now.min(60), "{left:?}");
+                assert!(
+                    age < 120 + 2 * interval as i64 && left.len() <= 3,
+                    "{left:?}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn kafkas_rule_applies_without_enough_free_space() {
+        let needed = (1 << 30) + 2 * SNAPSHOT_BYTES;
+        for (free_bytes, left) in [
+            (None, &[2][..]),
+            (Some(needed), &[2]),
+            (Some(needed + 1), &[1, 2]),
+        ] {
+            assert_eq!(left_after([1, 2].into_iter(), free_bytes)[1], left);
+        }
+    }
+
+    #[test]
+    fn snapshot_from_a_wrong_clock_does_not_keep_the_log() {
+        let mut files = stored(100, &[(10, 30, 0), (20, 30, 100 * MINUTE_MS)]);
+        files.free_bytes = Some(u64::MAX);
+        let rules = RetentionRules {
+            replayable_ms: Some(REPLAYABLE_MS),
+            ..rules(10, -1)
+        };
+        let deletion = files.next_deletion(rules, Timestamp(MINUTE_MS));
+        assert_eq!(deletion.unwrap().0, Deletion::Before(id(20)));
     }
 
     #[test]

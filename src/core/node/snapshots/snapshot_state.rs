@@ -10,6 +10,11 @@ use crate::types::{Instant, Now, Offset, OffsetAndEpoch};
 /// and reads the whole image.
 pub(super) const CHECK_INTERVAL_MS: u64 = 60_000;
 
+/// A commit of this size belongs to a burst, such as the restart of a broker with many partitions.
+const BURST_BYTES: u64 = 32 << 10;
+/// The time without such a commit that ends a burst.
+const CALM_MS: u64 = 700;
+
 #[derive(Clone, Copy, Debug)]
 pub struct SnapshotRules {
     /// `metadata.log.max.record.bytes.between.snapshots`
@@ -23,6 +28,10 @@ pub(in crate::node) struct Snapshots {
     pub(super) rules: SnapshotRules,
     /// Committed bytes since the newest snapshot.
     bytes: u64,
+    /// `bytes` at the last check for a due snapshot, which follows each commit.
+    checked_bytes: u64,
+    /// When the current burst counts as ended.
+    calm_at: Instant,
     /// End of the newest snapshot, exclusive; 0 without one.
     pub(super) newest: Offset,
     /// Time of the newest snapshot, or of the start; `None` before the first check.
@@ -56,6 +65,8 @@ impl Snapshots {
         Self {
             rules,
             bytes: 0,
+            checked_bytes: 0,
+            calm_at: Instant(0),
             newest,
             since: None,
             requested: false,
@@ -135,6 +146,8 @@ impl Snapshots {
     /// A snapshot could not be written. The node continues, because the log has all records.
     pub(in crate::node) fn not_written(&mut self, now: Instant, id: OffsetAndEpoch, reason: &str) {
         self.writing = false;
+        // The disk may be full.
+        self.stored.free_bytes = None;
         if id.offset <= self.newest {
             return tracing::warn!(
                 "Snapshot {id} was not written: {reason} A newer one replaced it"
@@ -151,9 +164,20 @@ impl Snapshots {
         );
     }
 
+    /// A snapshot keeps its image in memory, and a burst soon makes that a whole second copy. So
+    /// it waits for the end of the burst, but only until twice the bytes are committed.
+    fn waits_for_calm(&mut self, now: Instant) -> bool {
+        let checked_before = std::mem::replace(&mut self.checked_bytes, self.bytes);
+        if self.bytes.saturating_sub(checked_before) >= BURST_BYTES {
+            self.calm_at = now.plus_ms(CALM_MS);
+        }
+        now < self.calm_at && self.bytes < self.rules.bytes_between.saturating_mul(2)
+    }
+
     /// Whether to write a snapshot of the records below `end`, and why.
     pub(super) fn is_due(&mut self, now: Instant, end: Offset) -> Option<String> {
         let since = *self.since.get_or_insert(now);
+        let waits_for_calm = self.waits_for_calm(now);
         if self.writing || end <= self.newest {
             return None;
         }
@@ -163,7 +187,7 @@ impl Snapshots {
         if let Some(at) = self.retry_at {
             return (now >= at).then(|| "the last attempt failed".to_owned());
         }
-        if self.bytes >= self.rules.bytes_between {
+        if self.bytes >= self.rules.bytes_between && !waits_for_calm {
             return Some(format!(
                 "{} bytes were committed since the last snapshot",
                 self.bytes
@@ -218,6 +242,22 @@ mod tests {
         assert!(why(&mut snapshots, 5_001, 11).starts_with("requested"));
         snapshots.writing = true;
         assert_eq!(why(&mut snapshots, 5_001, 11), "not due");
+    }
+
+    #[test]
+    fn snapshot_waits_for_the_end_of_a_burst_up_to_twice_the_bytes() {
+        for (commits, first_due_ms) in [(10, 800), (30, 200)] {
+            let mut snapshots = snapshots();
+            snapshots.rules.bytes_between = 1_000_000;
+
+            let is_due = |ms: &u64| {
+                if ms / 10 <= commits {
+                    snapshots.add_committed(100_000);
+                }
+                snapshots.is_due(Instant(*ms), Offset(11)).is_some()
+            };
+            assert_eq!((10..1_000).step_by(10).find(is_due), Some(first_due_ms));
+        }
     }
 
     #[test]

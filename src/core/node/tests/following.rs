@@ -67,6 +67,23 @@ fn committed_batches_are_replayed_from_memory() {
 }
 
 #[test]
+fn long_replay_pauses_after_each_slice() {
+    let log = leaders_log();
+    let mut bench = Bench::given(&log);
+    bench.node.settings.slice = 1;
+    let (_, end, _) = log[log.len() - 1];
+    bench.output(Output::Committed(end));
+
+    for (_, batch_end, _) in &log[..log.len() - 1] {
+        assert_eq!(bench.node.metadata.working().end(), *batch_end);
+        assert_eq!(bench.node.next_wakeup(), crate::types::Instant(0));
+        bench.step(Event::WakeUp);
+    }
+    assert_eq!(bench.published.end, end);
+    assert!(!bench.node.is_replay_paused);
+}
+
+#[test]
 fn commit_inside_a_batch_waits_for_the_whole_batch() {
     let log = leaders_log();
     let whole = log

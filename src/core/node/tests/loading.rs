@@ -258,7 +258,10 @@ fn own_snapshot_older_than_the_new_log_is_ignored() {
     };
     bench.load(loaded(id(500, 4), &[2]));
     bench.settle();
-    bench.step(Event::Disk(Completion::SnapshotWritten(own)));
+    bench.step(Event::Disk(Completion::SnapshotWritten {
+        stored: own,
+        free_bytes: None,
+    }));
     bench.settle();
     assert_eq!(bench.node.raft().newest_snapshot(), Some(id(500, 4)));
     let stored = &bench.node.snapshots.stored.snapshots;

@@ -363,7 +363,10 @@ impl Bench {
                     last_timestamp: Some(order.last_timestamp),
                 };
                 self.snapshots.push(order);
-                Completion::SnapshotWritten(stored)
+                Completion::SnapshotWritten {
+                    stored,
+                    free_bytes: None,
+                }
             }
             Command::MoveLogStart { token, to } => {
                 self.starts.push(to);

@@ -8,7 +8,7 @@ impl Bench {
     fn keeping_bytes(bytes_max: u64) -> Self {
         let retention = RetentionRules {
             bytes_max: Some(bytes_max),
-            ms_max: None,
+            ..RetentionRules::default()
         };
         let mut bench = Self::keeping(Vec::new(), None, retention);
         bench.settle();
@@ -286,8 +286,8 @@ fn fetch_of_a_deleted_snapshot_is_not_found() {
 #[test]
 fn old_snapshots_are_deleted_without_new_records() {
     let retention = RetentionRules {
-        bytes_max: None,
         ms_max: Some(100_000),
+        ..RetentionRules::default()
     };
     let mut bench = Bench::keeping(Vec::new(), None, retention);
     bench.settle();

@@ -37,7 +37,8 @@ pub(super) struct Log {
     /// The timestamp of each epoch's LeaderChange record, if this process has seen it in the log.
     /// Conflicting logs can have equal epochs, offsets and leaders, but not equal times.
     epoch_start_times: BTreeMap<Epoch, Timestamp>,
-    /// The ids of the complete snapshots, ascending, without the bootstrap snapshot.
+    /// The ids of the complete snapshots, ascending, without the bootstrap snapshot. Those between
+    /// the oldest and the newest one may be deleted; the driver then answers their fetches.
     snapshots: Vec<OffsetAndEpoch>,
     /// All records below this offset are committed. It is unknown after a start, until a leader
     /// reports or advances it.

@@ -18,7 +18,7 @@ use super::{IndexFiles, Log, atomic, cut, epoch_checkpoint};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
 use crate::storage::fs;
-use crate::storage::listing::{checkpoint_id, names, numbered};
+use crate::storage::listing::{checkpoint_id, checkpoint_name, names, numbered};
 
 /// Renamed files.
 #[derive(Debug, Default)]
@@ -83,6 +83,14 @@ impl Log {
         self.epochs = vec![(at.epoch, at.offset)];
         epoch_checkpoint::write(&self.dir.join(EPOCH_CHECKPOINT_FILE), &self.epochs)?;
         self.retire_others(at, |_| true, &mut retired)?;
+        Ok(retired)
+    }
+
+    /// Retires one snapshot. The directory needs no sync: the snapshot may return after a crash.
+    pub(crate) fn retire_snapshot(&self, id: OffsetAndEpoch) -> Result<Retired> {
+        let mut retired = Retired::default();
+        let path = self.dir.join(checkpoint_name(id));
+        retire(&path, &mut retired.snapshot_files)?;
         Ok(retired)
     }
 

@@ -108,6 +108,11 @@ impl Log {
         self.end
     }
 
+    /// The free space of the disk, if the file system reports it.
+    pub(crate) fn free_bytes(&self) -> Option<u64> {
+        self.active.file.space().map(|disk| disk.free)
+    }
+
     pub(crate) fn epochs(&self) -> &[(Epoch, Offset)] {
         &self.epochs
     }

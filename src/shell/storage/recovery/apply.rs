@@ -73,6 +73,7 @@ impl Plan {
             epochs: log.epochs().to_vec(),
             stored,
             log_bytes,
+            free_bytes: log.free_bytes(),
             snapshots: self.snapshots,
             commit: commit.filter(|commit| commit.offset > Offset::ZERO),
             control: base.chain(later).collect(),

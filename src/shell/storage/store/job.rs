@@ -41,7 +41,13 @@ pub(super) enum Work {
         position: i64,
         max_bytes: usize,
     },
-    WriteSnapshot(PathBuf, SnapshotOrder, Pace),
+    WriteSnapshot {
+        dir: PathBuf,
+        order: SnapshotOrder,
+        pace: Pace,
+        /// Of the disk, before the write.
+        free_bytes: Option<u64>,
+    },
     CheckSnapshot(PathBuf, OffsetAndEpoch, Receiving),
 }
 
@@ -89,7 +95,7 @@ impl Job {
     pub const fn kind(&self) -> JobKind {
         match self.0 {
             Work::Read { .. } | Work::ReadSnapshot { .. } => JobKind::Read,
-            Work::WriteSnapshot(..) => JobKind::WriteSnapshot,
+            Work::WriteSnapshot { .. } => JobKind::WriteSnapshot,
             Work::CheckSnapshot(..) => JobKind::CheckSnapshot,
         }
     }
@@ -97,7 +103,7 @@ impl Job {
     /// The snapshot of this node that it writes.
     pub(in crate::storage) const fn writes(&self) -> Option<OffsetAndEpoch> {
         match &self.0 {
-            Work::WriteSnapshot(_, order, _) => Some(order.id),
+            Work::WriteSnapshot { order, .. } => Some(order.id),
             _ => None,
         }
     }
@@ -133,12 +139,20 @@ impl Job {
                     .unwrap_or_else(|fault| SnapshotChunk::Failed(fault.sentence));
                 Completion::SnapshotRead { token, chunk }
             }
-            Work::WriteSnapshot(dir, order, pace) => match snapshot::write(&dir, &order, pace)? {
-                Outcome::Written(bytes) => Completion::SnapshotWritten(StoredSnapshot {
-                    id: order.id,
-                    bytes,
-                    last_timestamp: Some(order.last_timestamp),
-                }),
+            Work::WriteSnapshot {
+                dir,
+                order,
+                pace,
+                free_bytes,
+            } => match snapshot::write(&dir, &order, pace)? {
+                Outcome::Written(bytes) => Completion::SnapshotWritten {
+                    stored: StoredSnapshot {
+                        id: order.id,
+                        bytes,
+                        last_timestamp: Some(order.last_timestamp),
+                    },
+                    free_bytes,
+                },
                 Outcome::Cancelled => return Ok(None),
                 // The log still has everything, and a full disk can have space for the log.
                 Outcome::Failed(fault) => Completion::SnapshotNotWritten {

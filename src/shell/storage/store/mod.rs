@@ -160,6 +160,7 @@ impl Store {
             }
             Command::Truncate { token, end } => done(self.truncate(token, end)?),
             Command::MoveLogStart { token, to } => done(self.move_start(now, token, to)?),
+            Command::DeleteSnapshot(id) => self.delete_snapshot(now, id)?,
             Command::RestartLog { token, at } => done(self.restart(now, token, at)?),
             Command::SaveQuorumState { token, state } => done(self.save_state(now, token, state)?),
             Command::SaveCommit { commit } => self.save_commit(now, commit)?,
@@ -170,7 +171,12 @@ impl Store {
             Command::WriteSnapshot(order) => {
                 let (cancel, pace) = pace();
                 self.writing = Some(cancel);
-                jobs(Job(Work::WriteSnapshot(self.dir.clone(), order, pace)));
+                jobs(Job(Work::WriteSnapshot {
+                    dir: self.dir.clone(),
+                    order,
+                    pace,
+                    free_bytes: self.log.free_bytes(),
+                }));
             }
             Command::Close => {
                 self.log.close()?;
@@ -293,6 +299,12 @@ impl Store {
             token,
             removed_bytes,
         })
+    }
+
+    fn delete_snapshot(&mut self, now: Instant, id: OffsetAndEpoch) -> Result<()> {
+        let retired = self.log.retire_snapshot(id)?;
+        self.delete_later(now, retired);
+        Ok(())
     }
 
     fn restart(&mut self, now: Instant, token: Token, at: OffsetAndEpoch) -> Result<Completion> {

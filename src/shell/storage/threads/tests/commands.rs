@@ -201,7 +201,7 @@ fn read_does_not_wait_for_the_disk_thread() {
     });
     assert!(matches!(running.next(), Completion::Read { batches, .. } if !batches.is_empty()));
     ends.iter().for_each(|end| end.send(()).unwrap());
-    while !matches!(running.next(), Completion::SnapshotWritten(_)) {}
+    while !matches!(running.next(), Completion::SnapshotWritten { .. }) {}
 }
 
 #[test]

@@ -140,7 +140,7 @@ fn written(running: &Running, offset: i64) {
         bytes_expected: 0,
     }));
     match running.next() {
-        Completion::SnapshotWritten(stored) => {
+        Completion::SnapshotWritten { stored, .. } => {
             assert_eq!((stored.id, stored.last_timestamp), (id, Some(Timestamp(5))));
             assert!(stored.bytes > 100);
         }
