@@ -18,13 +18,14 @@ controller: image keys records types
 disk: raft records types
 node: controller disk image raft records types
 
+buffers:
 config:
-storage: config
+storage: buffers config
 pki:
 auth: config pki
 net: auth config pki
 wire:
-server: auth config net wire
+server: auth buffers config net wire
 
 common:
 diagnosis:

@@ -12,6 +12,7 @@
 //! | [`pki`] | the parsers of certificates, keystores and private keys; imports nothing here |
 //! | [`storage`] | the directory: segments, snapshots, syncs, checks at a start, backups |
 //! | [`config`] | reads and checks `server.properties` and JAAS; the core declares the keys |
+//! | `buffers` | frees large buffers on the thread that has allocated them |
 //!
 //! A module imports only modules below it in this table. Start with [`server`] for the way of a
 //! request, and with `storage/recovery/mod.rs` for what a start reads.
@@ -20,6 +21,7 @@
 #![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
 
 pub mod auth;
+mod buffers;
 pub mod config;
 pub mod net;
 pub mod pki;

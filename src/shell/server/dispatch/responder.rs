@@ -9,6 +9,7 @@ use kraftd_core::types::{ApiError, ErrorCode};
 use tokio::time::Instant;
 
 use super::refused::Sender;
+use crate::buffers;
 use crate::server::connection::ResponseFrame;
 use crate::server::core::Answer;
 use crate::server::metrics::METRICS;
@@ -76,7 +77,11 @@ impl Responder {
             tracing::error!("Cannot encode the response to {api} v{version}: {error}");
             return self.reject(&ErrorCode::UnknownServerError.into());
         }
-        self.finish(out)
+
+        // The task may be on another thread when the response is sent.
+        let frame = self.finish(out);
+        buffers::free_here(&frame);
+        frame
     }
 
     /// Rejects the whole request.

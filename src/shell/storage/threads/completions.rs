@@ -3,8 +3,9 @@
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use kraftd_core::disk::Completion;
+use kraftd_core::disk::{Completion, SnapshotChunk};
 
+use crate::buffers;
 use crate::storage::store::Job;
 
 type Callback = Box<dyn FnMut(Completion) + Send>;
@@ -28,6 +29,15 @@ impl Completions {
         let Some(completion) = job.run() else {
             return true;
         };
+        if let Completion::Read { batches: bytes, .. }
+        | Completion::SnapshotRead {
+            chunk: SnapshotChunk::Bytes { bytes, .. },
+            ..
+        } = &completion
+        {
+            buffers::free_here(bytes);
+        }
+
         let has_failed = matches!(completion, Completion::Failed(_));
         self.send(completion);
         !has_failed
