@@ -3,7 +3,7 @@
 //! `.index` has 8-byte entries (offset relative to the segment's base u32, position u32), one per
 //! 4096 bytes of log; the offset is the last one of the batch at that position. `.timeindex` has
 //! 12-byte entries (timestamp i64, relative offset u32), with ascending timestamps, and one more
-//! when the segment is closed. kraftd builds both from the log and never reads the files.
+//! when the segment is closed. A start builds both from the log; `reader/seek.rs` reads `.index`.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};

@@ -7,6 +7,7 @@ use kraftd_core::types::Offset;
 
 use super::file::MetadataFile;
 use super::scan::{BatchScan, Next};
+use super::seek;
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::listing;
 use crate::storage::log::segment::log_path;
@@ -46,7 +47,10 @@ impl Cursor {
             return Ok(batches);
         };
         let segment = MetadataFile::segment(&log_path(&self.dir, base), Some(base))?;
-        self.place = segment.map(|segment| (segment, 0));
+        self.place = segment.map(|segment| {
+            let first = seek::batch_before(&self.dir, &segment, from);
+            (segment, first.map_or(0, |place| place.position))
+        });
         self.read_segment(from, until)
     }
 

@@ -84,7 +84,7 @@ impl MetadataFile {
     }
 
     /// The base offset of a segment, or the end offset of a checkpoint.
-    pub(in crate::storage) const fn offset(&self) -> Offset {
+    pub const fn offset(&self) -> Offset {
         match self.role {
             Role::Segment { base } => base,
             Role::Checkpoint { id } => id.offset,

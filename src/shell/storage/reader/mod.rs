@@ -13,6 +13,7 @@ pub(super) mod file;
 pub(super) mod frame;
 mod replay;
 pub(crate) mod scan;
+mod seek;
 mod source;
 mod survey;
 mod tail;

@@ -269,7 +269,7 @@ impl<'a> Replay<'a> {
             done_bytes: 0,
             newest: checkpoint.map(|(_, id, covers)| (id.epoch, covers)),
             snapshot: checkpoint.map(|(file, ..)| Walk::new(std::slice::from_ref(file), None)),
-            log: LogWalk::new(segments),
+            log: LogWalk::starting_at(segments, log.after_snapshots.get(&next).copied()),
             next,
             records: None,
             has_failed: false,

@@ -1,9 +1,13 @@
 //! One pass over the log before a replay: its runs of valid batches, and the offset of a time.
 
+use std::collections::BTreeMap;
+
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 
+use super::file::MetadataFile;
+use super::seek::{self, BatchPlace};
 use super::source::Source;
-use super::walk::{Damage, Item};
+use super::walk::{Damage, Item, LogWalk};
 use crate::storage::fault::Result;
 use crate::storage::recovery::takeover::is_ahead;
 
@@ -35,16 +39,59 @@ pub(super) struct Survey {
     pub(super) runs: Vec<Run>,
     /// The last offset of the last batch at or before the given time.
     pub(super) at_time: Option<Offset>,
+    /// The batch that follows each snapshot, by the snapshot's end.
+    pub(super) after_snapshots: BTreeMap<Offset, BatchPlace>,
     /// Damage before the first run.
     pub(super) damage: Option<Box<Damage>>,
+}
+
+impl Survey {
+    fn note_place(
+        &mut self,
+        source: &Source,
+        segment: &MetadataFile,
+        position: u64,
+        offset: Offset,
+    ) {
+        let mut snapshots = source.checkpoints.iter();
+        if !snapshots.any(|snapshot| snapshot.offset() == offset) {
+            return;
+        }
+
+        // In a damaged log, the batch can be in another segment than a replay begins with.
+        let mut latest_first = source.segments.iter().rev();
+        let expected = latest_first.find(|other| other.offset() <= offset);
+        if expected.is_some_and(|expected| std::ptr::eq(expected, segment)) {
+            let place = BatchPlace { position, offset };
+            self.after_snapshots.entry(offset).or_insert(place);
+        }
+    }
+}
+
+/// A replay begins with the first record or with a snapshot. If the log has lost its first record,
+/// the open segment can still have a gigabyte from before the oldest snapshot.
+fn first_needed_batch(source: &Source) -> Option<BatchPlace> {
+    let segment = source.segments.first()?;
+    if segment.offset() == Offset::ZERO {
+        return None;
+    }
+
+    // The last record of the snapshot shows whether the log continues it.
+    let mut ends = source.checkpoints.iter().map(MetadataFile::offset);
+    let oldest = ends.find(|end| *end > Offset::ZERO)?;
+    seek::batch_before(&source.dir, segment, oldest.prev())
 }
 
 pub(super) fn survey(source: &Source, time: Option<Timestamp>) -> Result<Survey> {
     let mut found = Survey::default();
     let mut in_run = false;
-    for item in source.walk_log() {
-        let batch = match item?.1 {
-            Item::Batch { batch, .. } => batch,
+    for item in LogWalk::starting_at(&source.segments, first_needed_batch(source)) {
+        let (segment, item) = item?;
+        let batch = match item {
+            Item::Batch { position, batch } => {
+                found.note_place(source, segment, position, batch.base_offset());
+                batch
+            }
             Item::Damage(damage) => {
                 match found.runs.last_mut() {
                     Some(run) if in_run => run.damage = Some(damage),

@@ -16,6 +16,7 @@ use super::frame::Frame;
 use super::scan::{
     BatchScan, LaterBatch, Next, SEARCH_BYTES_MAX, find_later_batch, is_unwritten, read_at,
 };
+use super::seek::BatchPlace;
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::File;
 
@@ -339,6 +340,21 @@ impl<'a> LogWalk<'a> {
             rest: segments,
             walk: None,
         }
+    }
+
+    /// Like [`Self::new`], but begins with the batch `first` of the first segment, if that is
+    /// known.
+    pub(super) fn starting_at(segments: &'a [MetadataFile], first: Option<BatchPlace>) -> Self {
+        let mut log = Self::new(segments);
+        log.start_segment();
+
+        if let Some(walk) = &mut log.walk
+            && let Some(BatchPlace { position, offset }) = first
+        {
+            walk.scan = BatchScan::new(&walk.file().file, position, walk.end);
+            walk.next = offset;
+        }
+        log
     }
 
     /// Starts the next segment; `None` after the last.
