@@ -19,7 +19,7 @@ use crate::observer::metadata::Provenance;
 use crate::observer::metadata::burst::Burst;
 use crate::observer::metadata::feed::{Event, Feed};
 use crate::observer::metadata::follower::{LogFollower, Read};
-use crate::observer::metadata::history::{self, Span};
+use crate::observer::metadata::history;
 use crate::observer::metadata::live::Live;
 use crate::observer::metadata::past::Start;
 use crate::observer::metadata::recent::{EVENTS_MAX, Recent};
@@ -31,8 +31,10 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_s
 const READS_MAX: usize = 8;
 /// During a burst the feed of the recent changes reads this seldom, and each read keeps so many
 /// changes of partitions. Meanwhile it holds an old image. A subscriber or a start gets more.
-const BURST_PAUSE: Duration = Duration::from_millis(100);
+const BURST_PAUSE: Duration = Duration::from_millis(50);
 const BURST_EVENTS: usize = 100;
+/// So many unread records begin a burst. It is less than one slice of the controller.
+const BURST_RECORDS: usize = 500;
 
 /// Where the events begin.
 #[derive(Clone, Copy, Debug)]
@@ -176,7 +178,7 @@ impl Reader {
     fn meets_burst(&self) -> bool {
         let unread = self.live.published().end.0 - self.feed.end().0;
         let can_wait = self.fills_recent && !self.live.recent().has_subscribers();
-        can_wait && self.has_caught_up && unread >= EVENTS_MAX as i64
+        can_wait && self.has_caught_up && unread >= BURST_RECORDS as i64
     }
 
     fn read(&mut self, published: &Published, events: &mut Vec<Event>) -> anyhow::Result<()> {
@@ -280,40 +282,65 @@ impl Reader {
     }
 }
 
-/// Adds the changes before the snapshot that the node starts with, on a new thread.
-fn rebuild_recent(live: &Arc<Live>, stop: watch::Receiver<()>) -> anyhow::Result<()> {
-    let (live, begin) = (Arc::clone(live), live.published().end);
-    if begin == Offset::ZERO {
-        return Ok(());
+/// Adds the changes before the snapshot that the node starts with, once a request needs them. That
+/// loads an older snapshot, and replays the log after it.
+fn add_older_on_demand(live: &Arc<Live>, mut stop: watch::Receiver<()>) {
+    let first = live.published();
+    let begin = Start {
+        offset: first.end,
+        time: first.last_timestamp,
+    };
+    if begin.offset == Offset::ZERO {
+        return;
     }
-    let rebuild = move || {
-        let Some(start) = Start::read(live.dir()).filter(|it| it.offset <= begin) else {
-            return;
+
+    live.older_changes().defer();
+    let live = Arc::clone(live);
+    tokio::spawn(async move {
+        tokio::select! {
+            () = live.older_changes().wanted() => {}
+            _ = stop.changed() => return,
+        }
+        let add = move || {
+            add_older(&live, begin, &stop);
+            live.older_changes().finish();
         };
-        let older = Recent::default();
-        older.start_at(start);
-        let mut sink = |events| {
-            older.push(events);
-            match stop.has_changed() {
-                Ok(_) => ControlFlow::Continue(()),
-                Err(_) => ControlFlow::Break(()),
-            }
-        };
-        let span = Span {
-            end: Some(begin.prev()),
-            ..Span::default()
-        };
-        if start.offset < begin
-            && let Err(why) = history::read(live.dir(), span, &mut sink, &mut |_, _| ())
-        {
-            tracing::warn!("The metadata changes before offset {begin} cannot be read: {why}");
-        } else if stop.has_changed().is_ok() {
-            live.recent().prepend(&older, begin);
+        let thread = std::thread::Builder::new().name("kraftd-history".to_owned());
+        if let Err(why) = thread.spawn(add) {
+            tracing::warn!("Cannot start a thread to read older metadata changes: {why}");
+        }
+    });
+}
+
+/// Adds the changes before `begin` that the log still has.
+fn add_older(live: &Live, begin: Start, stop: &watch::Receiver<()>) {
+    let oldest = Start::read(live.dir()).filter(|oldest| oldest.offset <= begin.offset);
+    let start = oldest.unwrap_or(begin);
+    let older = Recent::default();
+    older.start_at(start);
+
+    let mut sink = |events| {
+        older.push(events);
+        match stop.has_changed() {
+            Ok(_) => ControlFlow::Continue(()),
+            Err(_) => ControlFlow::Break(()),
         }
     };
-    let thread = std::thread::Builder::new().name("kraftd-history".to_owned());
-    let spawned = thread.spawn(rebuild).map(drop);
-    spawned.context("Cannot start a thread to read older metadata changes")
+    let end = begin.offset;
+    if start.offset < end {
+        match history::read_recent(live.dir(), end, &mut sink) {
+            Ok(Some(skipped)) => older.skip(skipped),
+            Ok(None) => {}
+            Err(why) => {
+                tracing::warn!("The metadata changes before offset {end} cannot be read: {why}");
+                return;
+            }
+        }
+    }
+
+    if stop.has_changed().is_ok() {
+        live.recent().prepend(&older, end);
+    }
 }
 
 /// Keeps the recent changes of `live` current. See [`Reader::spawn`].
@@ -321,7 +348,7 @@ pub(super) fn fill_recent(live: &Arc<Live>, stop: watch::Receiver<()>) -> anyhow
     let newest = live.recent().newest().first().map(|it| it.offset.next());
     if newest.is_none() {
         live.recent().begin_at(live.published().end);
-        rebuild_recent(live, stop.clone())?;
+        add_older_on_demand(live, stop.clone());
     }
     let reader = Reader {
         fills_recent: true,

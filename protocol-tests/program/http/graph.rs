@@ -189,3 +189,36 @@ fn copied_directory_shows_an_incident_that_has_ended() {
     shows(&client, &format!("period=0-{}", i64::MAX), &["peak 4"]);
     client.get("/?period=2-1").assert(400, "Invalid 'period'");
 }
+
+#[test]
+fn graph_has_the_peak_of_a_burst_and_the_feed_a_topic_that_lived_within_it() {
+    let (kraftd, client) = start("");
+    let heartbeat = add_broker(&kraftd, "a");
+    for thousand in 0..4 {
+        create(
+            &kraftd,
+            (0..1_000).map(|number| format!("t{thousand}-{number}")),
+        );
+    }
+    client.await_text("/", "8,000 partitions online");
+
+    kraftd.call(1, &heartbeat.clone().with_want_fence(true));
+    client.await_text("/", "8,000 offline, 1 broker down");
+
+    kraftd.call(1, &heartbeat);
+    create(&kraftd, ["brief"]);
+    let names = vec![StrBytes::from("brief").into()];
+    let deletion = m::DeleteTopicsRequest::default().with_topic_names(names);
+    assert_eq!(
+        kraftd.call(5, &deletion.with_timeout_ms(60_000)).responses[0].error_code,
+        0
+    );
+
+    client.await_text("/", "8,000 partitions online");
+    shows(
+        &client,
+        "period=all",
+        &["offline peak 8,000", "broker 7 was down "],
+    );
+    client.await_text("/api/v1/status", "topics/byName/brief");
+}

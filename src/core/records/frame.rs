@@ -15,7 +15,7 @@ use super::wire::{Reader, put_uvarint};
 use crate::types::Offset;
 
 /// The only frame version.
-const FRAME: u32 = 1;
+pub(super) const FRAME: u32 = 1;
 
 /// A record with its version.
 #[derive(Clone, Debug, PartialEq)]

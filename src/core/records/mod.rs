@@ -13,6 +13,7 @@ pub(crate) mod frame;
 pub mod metadata;
 pub mod readings;
 pub mod rescue;
+mod routine_change;
 pub mod rpc;
 pub(crate) mod schema;
 mod tagged;
@@ -23,6 +24,7 @@ pub use control::ControlRecord;
 pub use fault::RecordFault;
 pub use frame::{DecodeError, VersionedRecord};
 pub use metadata::*;
+pub use routine_change::RoutineChange;
 
 #[cfg(test)]
 pub(crate) mod testing {

@@ -10,6 +10,7 @@ use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Epoch, NodeId, Offset, PartitionId, Timestamp};
 
 use super::condition::Condition;
+use super::counts::Counts;
 
 const POINTS_MAX: usize = 4_096;
 /// Outages that have ended.
@@ -368,6 +369,25 @@ impl Recorder {
         let _ = self.replayer.batch(batch, &mut self.tally);
         self.series.set_epoch(batch.epoch(), batch.max_timestamp());
         self.sample(batch.max_timestamp());
+    }
+
+    /// Releases the image. Only [`Self::skip_to`] may follow.
+    pub fn release_image(&mut self) {
+        self.replayer = Replayer::empty(OnFault::Skip);
+    }
+
+    /// Continues after the image of `counts`, with their levels instead of a replay. Its last
+    /// record has `epoch` and `time`, and precedes `end`.
+    pub fn skip_to(&mut self, counts: &Counts, end: Offset, epoch: Epoch, time: Timestamp) {
+        self.replayer = Replayer::new(counts.image().clone(), end, OnFault::Skip);
+        self.tally.defaults = counts.default_min_isr.clone();
+        self.tally.has_changed_brokers = true;
+        for (level, condition) in self.tally.levels[..DOWN].iter_mut().zip(Condition::ALL) {
+            *level = counts.of(condition);
+        }
+
+        self.series.set_epoch(epoch, time);
+        self.sample(time);
     }
 
     /// Uses the node's image if that has the same records, so that both share their memory.

@@ -11,7 +11,9 @@ use kraftd_core::image::configs;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::records::comparison::Comparison;
 use kraftd_core::records::rescue::Rescue;
-use kraftd_core::records::{BrokerRegistrationChangeRecord, PartitionChangeRecord, Record};
+use kraftd_core::records::{
+    BrokerRegistrationChangeRecord, PartitionChangeRecord, Record, RoutineChange, VersionedRecord,
+};
 use kraftd_core::types::ids::is_reserved;
 use kraftd_core::types::{Epoch, Offset, Timestamp, Uuid};
 use smallvec::SmallVec;
@@ -146,7 +148,7 @@ impl<K: Hash + Eq, V: Clone + Default> Recent<K, V> {
         if self.newer.len() >= ENTRIES_MIN {
             std::mem::swap(&mut self.older, &mut self.newer);
             self.newer.clear();
-            self.horizon = self.newer_since.replace(time);
+            self.horizon = self.horizon.max(self.newer_since.replace(time));
         }
         // Growing in steps would leave as much memory behind.
         if self.newer.len() == ENTRIES_MIN / 20 {
@@ -154,6 +156,16 @@ impl<K: Hash + Eq, V: Clone + Default> Recent<K, V> {
         }
         let entry = self.newer.entry(key);
         entry.or_insert_with_key(|key| self.older.get(key).cloned().unwrap_or_default())
+    }
+
+    /// The entry has missed a write at this time.
+    fn forget(&mut self, key: &K, time: Timestamp) {
+        for map in [&mut self.newer, &mut self.older] {
+            if !map.is_empty() {
+                map.swap_remove(key);
+            }
+        }
+        self.horizon = self.horizon.max(Some(time));
     }
 }
 
@@ -209,6 +221,38 @@ impl Timeline {
                 self.add(&decoded.record, offset, time);
             }
         }
+    }
+
+    /// [`Self::add_batch`] for metadata records of which newer ones have displaced most. It forgets
+    /// the partitions with a routine change, which is many times faster than to follow them. Events
+    /// of brokers, outages, unclean elections and all else stay.
+    pub fn skim_batch(&mut self, batch: &Batch) {
+        let time = batch.max_timestamp();
+        batch.records().visit_values(|offset, value| {
+            if let Some(change) = RoutineChange::read(value)
+                && self.can_skip(change)
+            {
+                self.skip(change, offset, time);
+            } else if let Ok(decoded) = VersionedRecord::decode(value) {
+                self.add(&decoded.record, offset, time);
+            }
+        });
+    }
+
+    /// A routine change can still end an outage or a recovery, or be an announced election.
+    fn can_skip(&self, change: RoutineChange) -> bool {
+        let past = self.partitions.get(&(change.topic_id, change.partition_id));
+        let is_announced = self.announced.is_some() || self.compared.is_some();
+        !is_announced && past.is_none_or(|past| past.rare.is_none())
+    }
+
+    fn skip(&mut self, change: RoutineChange, offset: Offset, time: Timestamp) {
+        self.advance(offset, offset.next(), time);
+        let key = (change.topic_id, change.partition_id);
+        self.partitions.forget(&key, time);
+
+        let has_moved = change.has_new_leader || self.leader_moved == Some(time);
+        self.leader_moved = has_moved.then_some(time);
     }
 
     /// Each epoch of the quorum begins with a control batch.
@@ -555,6 +599,49 @@ mod tests {
                 "{at}"
             );
         }
+    }
+
+    #[test]
+    fn skimming_keeps_outages_and_events_and_says_what_it_forgets() {
+        use kraftd_core::records::batch::BatchBuilder;
+
+        let change = |partition_id, leader, isr: &[i32]| {
+            Record::from(PartitionChangeRecord {
+                partition_id,
+                leader,
+                isr: Some(isr.to_vec()),
+                ..Default::default()
+            })
+        };
+        let fencing = BrokerRegistrationChangeRecord {
+            broker_id: 1,
+            fenced: 1,
+            ..Default::default()
+        };
+        let steps = [
+            vec![change(0, NO_LEADER, &[]), change(1, NO_LEADER, &[])],
+            vec![change(1, 2, &[2]), change(2, 2, &[2]), fencing.into()],
+            vec![change(1, NO_LEADER, &[])],
+        ];
+
+        let mut timeline = Timeline::default();
+        for (time, records) in (1..).map(Timestamp).zip(steps) {
+            let mut batch = BatchBuilder::data(timeline.end(), Epoch(1), time);
+            for record in records {
+                batch.push_record(&record.at(0)).unwrap();
+            }
+            timeline.skim_batch(&batch.build());
+        }
+
+        let key = |index| (Uuid::nil(), index);
+        let exactly = |ms| Some(Since::exactly(Timestamp(ms)));
+        assert_eq!(timeline.end(), Offset(6));
+        assert_eq!(timeline.offline_since(key(0)), exactly(1));
+        assert_eq!(timeline.offline_since(key(1)), exactly(3));
+        let forgotten = Since::at_least(Timestamp(2));
+        assert_eq!(timeline.isr_below_since(key(2), 3), Some(forgotten));
+        let event = (Timestamp(2), BrokerEvent::FellSilent);
+        assert_eq!(timeline.broker_state(1), Some(event));
     }
 
     #[test]

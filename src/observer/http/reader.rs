@@ -13,7 +13,7 @@ use kraftd_diagnosis::acceptance::Acceptance;
 use kraftd_diagnosis::facts::series::Series;
 use kraftd_diagnosis::{Counts, Recurrences, diagnose};
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep};
 
 use super::response::Error;
 use super::workers::Workers;
@@ -21,9 +21,10 @@ use crate::observer::metadata::changes::Changes;
 use crate::observer::metadata::live::Live;
 pub(super) use crate::observer::metadata::observation::Metadata;
 use crate::observer::metadata::observation::Observation;
+use crate::observer::metadata::on_demand::OnDemand;
 use crate::observer::metadata::origin::Origin;
 use crate::observer::metadata::past::{At, Target};
-use crate::observer::metadata::series::SeriesFollower;
+use crate::observer::metadata::series::{Reach, SeriesFollower};
 use crate::observer::metadata::timeline::Follower;
 use crate::observer::metadata::{Provenance, View};
 
@@ -31,9 +32,15 @@ use crate::observer::metadata::{Provenance, View};
 const PERIOD: Duration = Duration::from_secs(10);
 /// Lets requests in between two parts of a long log.
 const PAUSE: Duration = Duration::from_millis(10);
-/// After so many records the counts are updated early. Their image shares less and less memory with
-/// the node's, and a request just after a failure would have to compare all changes.
-const UPDATE_RECORDS: i64 = 5_000;
+/// A burst changes at least one in so many partitions. Up to there, an old image costs little.
+const PARTITIONS_PER_CHANGE: usize = 50;
+/// Fewer records are cheap in any cluster, so its graphs get each of them.
+const BURST_RECORDS_MIN: usize = 5_000;
+/// A burst continues while each step of this time has at least [`BUSY_RECORDS`].
+const BURST_STEP: Duration = Duration::from_millis(100);
+const BUSY_RECORDS: i64 = 100;
+/// Shorter pauses, such as those between the phases of a broker's restart, do not end a burst.
+const CALM_TIME: Duration = Duration::from_secs(1);
 /// How long an earlier state stays in memory after its last use.
 const PAST_TIME: Duration = Duration::from_secs(60);
 /// How long a step in the background reads the log for the series.
@@ -74,8 +81,7 @@ impl Metadata {
 pub(super) struct Reader {
     pub(super) live: Arc<Live>,
     pub(super) settings: Arc<controller::Settings>,
-    /// With the offset of the counts.
-    current: Mutex<(Arc<Counts>, Offset, Follower)>,
+    current: Mutex<(Arc<Counts>, Follower)>,
     /// The earlier state that was used last, and when.
     past: Mutex<Option<(At, Metadata, Instant)>>,
     series_follower: Mutex<SeriesFollower>,
@@ -83,7 +89,11 @@ pub(super) struct Reader {
     series: ArcSwap<Series>,
     /// A request has found the series behind the log.
     series_wanted: Notify,
+    /// Extends the series to the log from before the node's start.
+    pub(super) older_series: OnDemand,
     recurrences: Mutex<Recurrences>,
+    /// Held during a burst. The periodic diagnosis waits for it, because it would keep an image.
+    burst: tokio::sync::Mutex<()>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -99,11 +109,16 @@ impl Reader {
     pub(super) fn new(sources: Sources) -> Self {
         let min_isr = sources.live.min_isr(sources.settings.min_isr());
         let follower = SeriesFollower::new(sources.live.published(), min_isr);
+        let older_series = OnDemand::default();
+        older_series.defer();
+
         Self {
+            older_series,
             series_follower: Mutex::new(follower),
             series: ArcSwap::default(),
             series_wanted: Notify::new(),
             recurrences: Mutex::default(),
+            burst: tokio::sync::Mutex::default(),
             live: sources.live,
             settings: sources.settings,
             current: Mutex::default(),
@@ -113,9 +128,8 @@ impl Reader {
 
     /// The current metadata. Blocks while changed partitions are counted.
     pub(super) fn now(&self) -> Metadata {
-        let (counts, counted, follower) = &mut *lock(&self.current);
+        let (counts, follower) = &mut *lock(&self.current);
         let published = self.live.published();
-        *counted = published.end;
         follower.catch_up(self.live.dir(), &published);
         Metadata {
             timeline: follower.up_to(published.end),
@@ -149,53 +163,56 @@ impl Reader {
 
     /// The series, as far as the log is read after a short time.
     pub(super) fn series(&self) -> Arc<Series> {
-        if let Ok(mut follower) = self.series_follower.try_lock()
-            && (self.extend_series(&mut follower, REQUEST_SERIES_TIME)
-                || self.series.load().period.is_none())
-        {
-            self.series_wanted.notify_one();
+        if let Ok(mut follower) = self.series_follower.try_lock() {
+            let has_more = follower.catch_up(&self.live.published(), REQUEST_SERIES_TIME);
+            self.series.store(Arc::new(follower.series()));
+            if has_more || self.series.load().period.is_none() {
+                self.series_wanted.notify_one();
+            }
         }
         self.series.load_full()
     }
 
-    /// Returns whether more can be read.
-    fn extend_series(&self, follower: &mut SeriesFollower, time: Duration) -> bool {
-        let has_more = follower.catch_up(&self.live.published(), time);
-        self.series.store(Arc::new(follower.series()));
-        has_more
-    }
-
-    /// Reads the older log for the series, and then keeps the series close to the end.
-    async fn maintain_series(self: Arc<Self>) {
-        let worker = Workers::new(1);
-        loop {
-            let reader = Arc::clone(&self);
-            let work = move || {
-                let mut follower = lock(&reader.series_follower);
-                follower.begin(reader.live.dir(), &reader.live.published());
-                reader.extend_series(&mut follower, SERIES_TIME)
-            };
-            let pause = match worker.run(work).await {
-                Ok(true) => PAUSE,
-                // An observer has no log at first.
-                _ if self.live.published().end == Offset::ZERO => PERIOD / 50,
-                _ => PERIOD,
-            };
-            let _ = timeout(pause, self.series_wanted.notified()).await;
-        }
-    }
-
-    /// Works ahead for the next request. Returns whether the timeline needs more of the log.
+    /// Works ahead for the next request. Returns whether more of the log can be read.
     fn prepare(&self) -> bool {
-        let (counts, counted, follower) = &mut *lock(&self.current);
+        let mut current = lock(&self.current);
+        let (counts, timeline) = &mut *current;
         let published = self.live.published();
-        if is_settled(&published) {
-            *counted = published.end;
-            self.counted(published.image.clone(), Provenance::of(&published), counts);
-        } else if published.end.0 - counted.0 > UPDATE_RECORDS {
-            (*counts, *counted) = (Arc::default(), published.end);
+        let metadata = is_settled(&published)
+            .then(|| self.counted(published.image.clone(), Provenance::of(&published), counts));
+        let has_more_timeline = timeline.catch_up(self.live.dir(), &published);
+        // The series can load a snapshot, for which no request may wait.
+        drop(current);
+
+        let reach = if self.older_series.is_deferred() {
+            Reach::NodeStart
+        } else {
+            Reach::Oldest
+        };
+        let mut series = lock(&self.series_follower);
+        if let Some(metadata) = metadata {
+            series.resume(&published, &metadata.counts);
         }
-        follower.catch_up(self.live.dir(), &published)
+        series.begin(self.live.dir(), &published, reach);
+        let has_more_series = series.catch_up(&published, SERIES_TIME);
+        self.series.store(Arc::new(series.series()));
+
+        if reach == Reach::Oldest && !has_more_series {
+            self.older_series.finish();
+        }
+        has_more_timeline || has_more_series
+    }
+
+    /// During a burst, an old image soon shares no memory with the node's, and a comparison of the
+    /// two takes longer than a new count. Only the timeline follows the records then.
+    fn release_images(&self) {
+        let published = self.live.published();
+        let (_, now) = self.live.status_now();
+        lock(&self.series_follower).pause_for_burst(&published, now, SERIES_TIME);
+
+        let (counts, timeline) = &mut *lock(&self.current);
+        *counts = Arc::default();
+        timeline.catch_up(self.live.dir(), &published);
     }
 
     /// The metadata at an offset or time; the current one for `None`. Blocks during the replay.
@@ -239,8 +256,7 @@ impl Reader {
     /// Works ahead of the requests, until the task is aborted.
     pub(super) async fn maintain(self: Arc<Self>, acceptance: Arc<Acceptance>) {
         tokio::join!(
-            Arc::clone(&self).maintain_counts(),
-            Arc::clone(&self).maintain_series(),
+            Arc::clone(&self).follow_images(),
             self.maintain_recurrences(acceptance)
         );
     }
@@ -251,6 +267,7 @@ impl Reader {
         let mut interval = DIAGNOSIS_INTERVAL;
         loop {
             sleep(interval).await;
+            drop(self.burst.lock().await);
 
             let reader = Arc::clone(&self);
             let acceptance = Arc::clone(&acceptance);
@@ -286,27 +303,72 @@ impl Reader {
         start.elapsed()
     }
 
-    /// Keeps counts and timeline fresh, so that the first request is fast, and releases old images.
-    async fn maintain_counts(self: Arc<Self>) {
-        let (worker, mut commits) = (Workers::new(1), self.live.commits());
+    /// Keeps counts, timeline and series fresh, so that the first request is fast, and releases old
+    /// images.
+    async fn follow_images(self: Arc<Self>) {
+        let worker = Workers::new(1);
         loop {
+            let end = self.live.published().end;
+            let is_series_deferred = self.older_series.is_deferred();
             let reader = Arc::clone(&self);
             let work = move || {
                 let has_more = reader.prepare();
                 lock(&reader.past).take_if(|(.., used)| used.elapsed() > PAST_TIME);
                 has_more
             };
+
             // A panic has been logged.
-            let has_more = worker.run(work).await.unwrap_or(false);
-            let next = Instant::now() + if has_more { PAUSE } else { PERIOD };
-            while Instant::now() < next && timeout_at(next, commits.changed()).await.is_ok() {
-                sleep(PAUSE).await;
-                if let Ok(current) = self.current.try_lock()
-                    && commits.borrow().0 - current.1.0 > UPDATE_RECORDS
-                {
-                    break;
-                }
+            let pause = match worker.run(work).await {
+                Ok(true) => PAUSE,
+                // An observer has no log at first.
+                _ if end == Offset::ZERO => PERIOD / 50,
+                _ => PERIOD,
+            };
+            tokio::select! {
+                () = sleep(pause) => {}
+                () = self.burst_after(end) => self.sit_out_burst(&worker).await,
+                () = self.series_wanted.notified() => {}
+                () = self.older_series.wanted(), if is_series_deferred => {}
             }
+        }
+    }
+
+    /// Waits until so many records follow the offset `end` that they count as a burst.
+    async fn burst_after(&self, end: Offset) {
+        let partitions = self.live.published().image.partition_count();
+        let records = (partitions / PARTITIONS_PER_CHANGE).max(BURST_RECORDS_MIN) as i64;
+
+        let mut commits = self.live.commits();
+        loop {
+            // A stream of writes must not wake this thread for each commit.
+            sleep(PAUSE).await;
+            if commits.borrow_and_update().0 - end.0 > records {
+                return;
+            }
+            // `live` holds the sender.
+            let _ = commits.changed().await;
+        }
+    }
+
+    /// Returns after [`CALM_TIME`] with few records, but at the latest after [`PERIOD`].
+    async fn sit_out_burst(self: &Arc<Self>, worker: &Workers) {
+        let _burst = self.burst.lock().await;
+        let start = Instant::now();
+        let mut busy_at = start;
+        let mut is_busy = true;
+
+        while busy_at.elapsed() < CALM_TIME && start.elapsed() < PERIOD {
+            let end = self.live.published().end;
+            // Otherwise the counts of a request can stay for the next one.
+            if is_busy {
+                busy_at = Instant::now();
+                let reader = Arc::clone(self);
+                // A panic has been logged.
+                let _ = worker.run(move || reader.release_images()).await;
+            }
+
+            sleep(BURST_STEP).await;
+            is_busy = self.live.published().end.0 - end.0 >= BUSY_RECORDS;
         }
     }
 }

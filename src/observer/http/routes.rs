@@ -167,6 +167,10 @@ impl Service {
                 let query = query(&page::PARAMETERS)?;
                 let workers = query.get("at").map_or(&self.pages, |_| &self.replays);
                 let name = self.access.settings.cluster_name.clone();
+                tokio::join!(
+                    live.older_changes().request(),
+                    reader.older_series.request()
+                );
                 workers
                     .run(move || page::respond(&reader, name.as_deref(), &query, facts))
                     .await
@@ -184,6 +188,7 @@ impl Service {
                 let first = query.pairs().next();
                 let workers = first.map_or(&self.monitoring, |_| &self.images);
                 let downloads = self.downloads.clone();
+                live.older_changes().request().await;
                 let work = move || api::status(&facts(reader.now()), &live, &query, &downloads);
                 workers.run(work).await?
             }
@@ -208,6 +213,9 @@ impl Service {
                     let message = "This node has not caught up yet; try again, or give an offset \
                         in the parameter 'after'.";
                     return Err(Error::unavailable(message));
+                }
+                if after.is_some() {
+                    live.older_changes().request().await;
                 }
                 Ok(events::changes(live, after))
             }

@@ -18,6 +18,23 @@ const SHOW_PARTITIONS: [&str; 5] = [
     "ABORT_TRANSACTION_RECORD",
 ];
 
+/// Whether `batch` is a part of a large change. A small cluster has few such batches, so its
+/// history stays exact.
+pub fn is_bulk(batch: &Batch) -> bool {
+    const BULK_RECORDS_MIN: u32 = 100;
+
+    batch.count() >= BULK_RECORDS_MIN && !batch.is_control()
+}
+
+/// Whether `batch` is a part of a large change that lies far before the offset `end`. The timeline
+/// and the recent changes keep only the newest changes of partitions, so they skip most of these.
+pub fn is_old_bulk(batch: &Batch, end: Offset) -> bool {
+    /// More than the timeline keeps partitions: two restarts of a broker with 100,000 replicas.
+    const NEWEST_RECORDS: i64 = 500_000;
+
+    is_bulk(batch) && end.0 - batch.end_offset().0 > NEWEST_RECORDS
+}
+
 pub struct Burst {
     /// The last change without an event.
     pub last: Offset,
@@ -52,6 +69,14 @@ impl Burst {
             last: last.offset,
             shown: (!shows_all).then(|| shown.collect()),
         })
+    }
+
+    /// No change of a partition in `batch` gets an event.
+    pub(super) fn of_whole(batch: &Batch) -> Self {
+        Self {
+            last: batch.last_offset(),
+            shown: None,
+        }
     }
 
     pub(super) fn needs_replay(&self, raw: &RawRecord) -> bool {

@@ -1,6 +1,7 @@
 //! The events of all the log that a source has, across its snapshots.
 
 use std::ops::ControlFlow;
+use std::path::Path;
 
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::Image;
@@ -11,6 +12,7 @@ use kraftd_core::types::Offset;
 use kraftd_shell::storage::named::NamedPath;
 use kraftd_shell::storage::reader::{Replay, Target, read_ahead};
 
+use super::burst::{Burst, is_old_bulk};
 use super::change::Change;
 use super::feed::{Event, Feed, is_needed};
 use super::past::{self, At, Past, Start};
@@ -109,12 +111,40 @@ pub fn read<'a>(
     Ok(History { start, end })
 }
 
-fn follow(
+/// The events of the files at `path` below `end`, for the recent changes of a node. Large changes
+/// of partitions that are old get no events; the result is the last offset of those.
+///
+/// # Errors
+/// As [`past::load`].
+pub fn read_recent(path: &Path, end: Offset, sink: Sink<'_>) -> Result<Option<Offset>, Failure> {
+    let mut skipped = None;
+    let (since, target) = (Target::Offset(Offset::ZERO), Target::Offset(end.prev()));
+
+    past::load_with(path.into(), since, target, |replay| {
+        let mut feed = feed_after_checkpoint(replay, None, &mut |_, _| ())?;
+        while let Some(batch) = replay.batch()? {
+            let mut events = Vec::new();
+            if is_old_bulk(&batch, end) {
+                skipped = Some(batch.last_offset());
+                let burst = Burst::of_whole(&batch);
+                feed.apply_burst(&[batch], burst, None, &mut events);
+            } else {
+                feed.apply(&batch, &mut events);
+            }
+            if sink(events).is_break() {
+                break;
+            }
+        }
+        Ok(feed.image().clone())
+    })?;
+    Ok(skipped)
+}
+
+fn feed_after_checkpoint(
     replay: &mut Replay<'_>,
-    span: Span<'_>,
-    sink: Sink<'_>,
+    topic: Option<&str>,
     progress: &mut dyn FnMut(u64, u64),
-) -> Result<Image, Failure> {
+) -> Result<Feed, Failure> {
     let first = replay.checkpoint().map_or(Offset::ZERO, |id| id.offset);
     let describe = |bad: BadRecord| {
         format!(
@@ -122,8 +152,17 @@ fn follow(
             bad.without_offset()
         )
     };
-    let image = load_checkpoint(replay, span.topic, describe, progress)?;
-    let mut feed = Feed::new(image, first, first, false);
+    let image = load_checkpoint(replay, topic, describe, progress)?;
+    Ok(Feed::new(image, first, first, false))
+}
+
+fn follow(
+    replay: &mut Replay<'_>,
+    span: Span<'_>,
+    sink: Sink<'_>,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<Image, Failure> {
+    let mut feed = feed_after_checkpoint(replay, span.topic, progress)?;
     while let Some(batch) = replay.batch()? {
         let (total, done) = replay.progress();
         progress(total, done);

@@ -24,6 +24,7 @@ use kraftd_diagnosis::{ClusterFacts, Fact, Suspects};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::on_demand::OnDemand;
 use super::recent::Recent;
 use super::refreshed::Refreshed;
 
@@ -55,6 +56,7 @@ pub struct Live {
     status: ArcSwap<(Arc<Status>, Instant)>,
     commits: watch::Sender<Offset>,
     recent: Recent,
+    older_changes: OnDemand,
     dir: PathBuf,
     rehearsed: ArcSwapOption<Counts>,
     sampled: ArcSwap<Fact<Sampled>>,
@@ -82,6 +84,7 @@ impl Live {
             status: ArcSwap::from_pointee((Arc::default(), Instant::now())),
             commits,
             recent: Recent::default(),
+            older_changes: OnDemand::default(),
             dir,
             rehearsed: ArcSwapOption::empty(),
             sampled: ArcSwap::default(),
@@ -120,6 +123,11 @@ impl Live {
     /// Filled only while HTTP is on.
     pub const fn recent(&self) -> &Recent {
         &self.recent
+    }
+
+    /// Adds the changes from before the node's start to [`Self::recent`].
+    pub const fn older_changes(&self) -> &OnDemand {
+        &self.older_changes
     }
 
     /// The partition's directory.

@@ -22,6 +22,7 @@ pub(crate) mod leaf;
 pub mod live;
 pub(crate) mod names;
 pub mod observation;
+pub mod on_demand;
 pub mod origin;
 pub mod past;
 pub mod recent;

@@ -1,4 +1,5 @@
-//! Feeds a [`Series`] from the log of a running node, from the oldest state that its files have.
+//! Feeds a [`Series`] from the log of a running node. During a burst of records it takes the levels
+//! from the [`Counts`] instead, which the node needs anyway.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -9,12 +10,26 @@ use kraftd_core::image::Image;
 use kraftd_core::node::Published;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Offset, Timestamp};
+use kraftd_diagnosis::Counts;
 use kraftd_diagnosis::facts::series::{Recorder, Series};
 use kraftd_shell::storage::listing;
 use tokio::time::Instant;
 
+use super::burst::is_bulk;
 use super::follower::{LogFollower, Read};
 use super::past::{self, At, Target};
+
+/// A burst includes the records of this time before it is noticed.
+const BURST_MS: u64 = 1_000;
+
+/// How far back the series reaches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reach {
+    /// To the snapshot with which the node has started. That needs no further image.
+    NodeStart,
+    /// To the oldest state that the files have.
+    Oldest,
+}
 
 /// Reads the log on demand, so commits cost nothing.
 pub struct SeriesFollower {
@@ -23,7 +38,15 @@ pub struct SeriesFollower {
     min_isr: Option<usize>,
     /// The offset at which reading began.
     first: Offset,
-    reading: Option<(Recorder, LogFollower, VecDeque<Batch>)>,
+    reading: Option<Reading>,
+}
+
+struct Reading {
+    recorder: Recorder,
+    log: LogFollower,
+    unread: VecDeque<Batch>,
+    /// The recorder has no image.
+    is_paused: bool,
 }
 
 impl SeriesFollower {
@@ -37,9 +60,13 @@ impl SeriesFollower {
         }
     }
 
-    /// Loads the oldest state that the log follows, unless reading began there or earlier. An
+    /// Loads the first state that the log follows, unless reading began there or earlier. An
     /// observer that copies the log again can get older segments.
-    pub fn begin(&mut self, dir: &Path, published: &Published) {
+    pub fn begin(&mut self, dir: &Path, published: &Published, reach: Reach) {
+        if reach == Reach::NodeStart && self.reading.is_some() {
+            return;
+        }
+
         let (initial, Ok(files)) = (self.initial.take(), listing::list(dir)) else {
             return;
         };
@@ -51,6 +78,9 @@ impl SeriesFollower {
         let next = |end| LogFollower::new(dir, end, published).read(published);
         ends.retain(|it| !matches!(next(*it), Ok(Read::Missing { .. })));
         ends.sort_unstable();
+        if reach == Reach::NodeStart {
+            ends.reverse();
+        }
         let load = |end: Offset| match &initial {
             _ if end == Offset::ZERO => Some((Image::empty(), end, Timestamp(0))),
             Some(it) if it.end == end => Some((it.image.clone(), end, it.last_timestamp)),
@@ -60,12 +90,12 @@ impl SeriesFollower {
             }
         };
         if let Some((image, end, time)) = ends.iter().copied().find_map(load) {
-            let recorder = Recorder::new(image, end, time, self.min_isr);
-            self.reading = Some((
-                recorder,
-                LogFollower::new(dir, end, published),
-                VecDeque::new(),
-            ));
+            self.reading = Some(Reading {
+                recorder: Recorder::new(image, end, time, self.min_isr),
+                log: LogFollower::new(dir, end, published),
+                unread: VecDeque::new(),
+                is_paused: false,
+            });
             // A damaged snapshot gets no second attempt.
             self.first = ends[0];
         }
@@ -74,23 +104,69 @@ impl SeriesFollower {
     /// Reads for about `budget`. Returns whether more can be read. After a gap in the log, the
     /// series is empty until the next [`Self::begin`].
     pub fn catch_up(&mut self, published: &Published, budget: Duration) -> bool {
-        let (start, Some((recorder, log, unread))) = (Instant::now(), &mut self.reading) else {
+        self.read(published, budget, |_| false)
+    }
+
+    /// A burst is under way at the time `now`. Reads up to its records, and then releases the image
+    /// until [`Self::resume`]. Older records are never skipped, as when a node catches up.
+    pub fn pause_for_burst(&mut self, published: &Published, now: Timestamp, budget: Duration) {
+        let is_of_burst =
+            |batch: &Batch| is_bulk(batch) && batch.max_timestamp().0.abs_diff(now.0) <= BURST_MS;
+        self.read(published, budget, is_of_burst);
+    }
+
+    /// Ends a pause with the `counts` of `published`.
+    pub fn resume(&mut self, published: &Published, counts: &Counts) {
+        // The image lacks the records of an open transaction.
+        if let Some(reading) = &mut self.reading
+            && reading.is_paused
+            && !published.has_open_transaction
+        {
+            let (epoch, time) = (published.last_epoch, published.last_timestamp);
+            reading.recorder.skip_to(counts, published.end, epoch, time);
+            reading.log.skip_to(published.end);
+            reading
+                .unread
+                .retain(|batch| batch.end_offset() > published.end);
+            reading.is_paused = false;
+        }
+    }
+
+    fn read(
+        &mut self,
+        published: &Published,
+        budget: Duration,
+        pauses_at: impl Fn(&Batch) -> bool,
+    ) -> bool {
+        let start = Instant::now();
+        let Some(reading) = self.reading.as_mut().filter(|reading| !reading.is_paused) else {
             return false;
         };
+
         while start.elapsed() < budget {
-            if let Some(batch) = unread.pop_front() {
-                recorder.add_batch(&batch);
+            if reading.unread.front().is_some_and(&pauses_at) {
+                reading.recorder.release_image();
+                reading.is_paused = true;
+                return false;
+            }
+            if let Some(batch) = reading.unread.pop_front() {
+                reading.recorder.add_batch(&batch);
                 continue;
             }
-            match (log.read(published), log.passed_by(published)) {
-                (Ok(Read::Batches(batches)), _) => unread.extend(batches),
+            match (
+                reading.log.read(published),
+                reading.log.passed_by(published),
+            ) {
+                (Ok(Read::Batches(batches)), _) => reading.unread.extend(batches),
                 (Ok(Read::Missing { .. }), _) | (Err(_), Some(_)) => {
                     self.reading = None;
                     return false;
                 }
                 // The feed of the changes reports a log that cannot be read.
                 (Ok(Read::Nothing) | Err(_), _) => {
-                    recorder.share_image(&published.image, published.end);
+                    reading
+                        .recorder
+                        .share_image(&published.image, published.end);
                     return false;
                 }
             }
@@ -99,6 +175,7 @@ impl SeriesFollower {
     }
 
     pub fn series(&self) -> Series {
-        (self.reading.as_ref()).map_or_else(Series::default, |it| it.0.series.clone())
+        let reading = self.reading.as_ref();
+        reading.map_or_else(Series::default, |reading| reading.recorder.series.clone())
     }
 }

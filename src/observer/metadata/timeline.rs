@@ -10,8 +10,9 @@ use kraftd_diagnosis::Timeline;
 use kraftd_diagnosis::facts::baseline::Baseline;
 use kraftd_shell::storage::listing;
 use kraftd_shell::storage::named::NamedPath;
-use kraftd_shell::storage::reader::{Item, Role, Source};
+use kraftd_shell::storage::reader::{Item, MetadataFile, Role, Source};
 
+use super::burst::is_old_bulk;
 use super::follower::{LogFollower, Read};
 
 /// Reads of about 1 MiB in one call of [`Follower::catch_up`].
@@ -23,10 +24,17 @@ const READS_MAX: usize = 8;
 /// One sentence: the files cannot be read.
 pub fn read<'a>(path: impl Into<NamedPath<'a>>, until: Offset) -> Result<Timeline, Failure> {
     let source = Source::open(path)?;
+    // Where the log ends is unknown, but it is rarely far after the newest snapshot.
+    let newest_snapshot = source.checkpoints.last().map(MetadataFile::offset);
+    let end = newest_snapshot.unwrap_or_default().min(until);
+
     let mut timeline = Timeline::default();
     for item in source.walk_log() {
         match item? {
             (_, Item::Batch { batch, .. }) if batch.base_offset() >= until => break,
+            (_, Item::Batch { batch, .. }) if is_old_bulk(&batch, end) => {
+                timeline.skim_batch(&batch);
+            }
             (_, Item::Batch { batch, .. }) => timeline.add_batch(&batch, until),
             (_, Item::Damage(_)) => {}
         }
@@ -99,8 +107,13 @@ impl Follower {
         for _ in 0..READS_MAX {
             match (log.read(published), log.passed_by(published)) {
                 (Ok(Read::Batches(batches)), _) => {
+                    let timeline = Arc::make_mut(&mut self.timeline);
                     for batch in &batches {
-                        Arc::make_mut(&mut self.timeline).add_batch(batch, published.end);
+                        if is_old_bulk(batch, published.end) {
+                            timeline.skim_batch(batch);
+                        } else {
+                            timeline.add_batch(batch, published.end);
+                        }
                     }
                 }
                 (Ok(Read::Missing { until }), _) | (Err(_), Some(until)) => log.skip_to(until),
