@@ -6,7 +6,7 @@ use kraftd_core::types::SplitMix;
 
 use crate::chance::{Chance, Span, pick, rate};
 use crate::cluster::{Cluster, NEWEST_LEVEL};
-use crate::edges::{Edge, Interrupted, Ward};
+use crate::edges::{Edge, Interrupted, REPLAYABLE_MS, Ward};
 use crate::scenarios::{Episode, Failover, Scenario, Story, Takeover};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -302,6 +302,16 @@ impl Config {
             (self.network.lost, self.network.late) = (Chance(0), Chance(0));
             self.wake_late = Span(0, 1);
         }
+        if edge == Edge::IsrSlices {
+            self.cluster.slice = 1;
+            // Only the script fences a broker.
+            self.cluster.session_ms = 60_000;
+        }
+        if edge == Edge::LastPeriod {
+            self.snapshots.bytes_between = 1_000;
+            self.snapshots.retention.bytes_max = Some(0);
+            self.snapshots.retention.replayable_ms = Some(REPLAYABLE_MS);
+        }
         if edge == Edge::UnawareVoter {
             (self.voters, self.observers, self.listed) = (2, 1, 3);
             self.setups = vec![self.setups[0]; 3];
@@ -452,6 +462,7 @@ impl Config {
                 retention: RetentionRules {
                     bytes_max: pick(rng, &[None, Some(0), Some(0), Some(20_000)]),
                     ms_max: None,
+                    replayable_ms: None,
                 },
             },
             segment_bytes: pick(rng, &[1_000, 4_000, 1 << 20]),

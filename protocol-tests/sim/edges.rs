@@ -1,12 +1,16 @@
 //! The scripts of `world/edges.rs`, `world/comparisons.rs`, `world/interruptions.rs`,
-//! `world/power_cuts.rs`, `world/propagation.rs` and `world/ward.rs`.
+//! `world/isr_slices.rs`, `world/power_cuts.rs`, `world/propagation.rs`, `world/retention.rs` and
+//! `world/ward.rs`.
 
 /// Earlier seeds have no sick brokers, and `kraftd.sick.broker.action=off`.
 pub(crate) const FIRST_AILING_SEED: u64 = 2_000;
 
+/// Stands for the last hour, which the default retention keeps.
+pub(crate) const REPLAYABLE_MS: u64 = 8_000;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Edge {
-    // The first eight are not in `ALL`, so that the other scripts keep their numbers.
+    // The first ten are not in `ALL`, so that the other scripts keep their numbers.
     SecondProcess,
     LargeDeletion,
     OptOut,
@@ -15,6 +19,8 @@ pub(crate) enum Edge {
     WholePowerCut,
     UnawareVoter,
     OwnWrites,
+    IsrSlices,
+    LastPeriod,
     RepeatedRegistration,
     DoubtedSnapshot,
     FarHungLeader,
@@ -153,6 +159,8 @@ impl Edge {
                 "a voter that has missed its addition helps to replace the leader"
             }
             Self::OwnWrites => "a client reads its own write, and a bad broker delays only one",
+            Self::IsrSlices => "an AlterPartition tolerates any event between its slices",
+            Self::LastPeriod => "the default retention keeps the log of the last period",
             Self::DoubtedSnapshot => "a voter that doubts its snapshot keeps its vote",
             Self::FarHungLeader => "a leader with a hung disk and a long link hands over",
             Self::AfterUncleanElection => "the ELR protects again after an unclean election",

@@ -16,6 +16,9 @@ use kraftd_shell::storage::store::{Job, Store};
 
 use crate::laws::surveys_valid;
 
+/// A disk of the simulation reports its space only while it is nearly full. Otherwise it has this.
+pub(crate) const PLENTY_OF_BYTES: u64 = 1 << 40;
+
 /// The clock of a process.
 #[derive(Clone, Copy)]
 pub(crate) struct Clock {
@@ -102,6 +105,7 @@ impl Process {
             stored: StoredFiles {
                 snapshots: opened.recovered.stored,
                 log_bytes: opened.recovered.log_bytes,
+                free_bytes: opened.recovered.free_bytes.or(Some(PLENTY_OF_BYTES)),
             },
             registration: register_controller::own(&start.settings, incarnation, listeners),
             settings: start.settings,

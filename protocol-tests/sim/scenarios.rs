@@ -234,12 +234,14 @@ impl Scenario {
         let proofs = (seed % 1_000 == 513).then_some(Self::Edge(Edge::Proofs));
         let second = (seed % 500 == 413).then_some(Self::Edge(Edge::SecondProcess));
         let own_writes = (seed % 1_000 == 741).then_some(Self::Edge(Edge::OwnWrites));
+        let isr_slices = (seed % 1_000 == 742).then_some(Self::Edge(Edge::IsrSlices));
         let interrupted = Interrupted::of_seed(seed).map(Edge::Interrupted);
         Mishap::of_seed(seed)
             .map(Self::Mishap)
             .or(proofs)
             .or(second)
             .or(own_writes)
+            .or(isr_slices)
             .or_else(|| interrupted.map(Self::Edge))
             .or_else(|| Edge::outage_of_seed(seed).map(Self::Edge))
             .or(ward)
@@ -262,7 +264,7 @@ impl Scenario {
             .chain([Edge::LargeDeletion, Edge::OptOut, Edge::PastRuns].map(Self::Edge))
             .chain(Interrupted::ALL.map(Edge::Interrupted).map(Self::Edge))
             .chain(Edge::OUTAGES.map(Self::Edge))
-            .chain([Self::Edge(Edge::OwnWrites)])
+            .chain([Edge::OwnWrites, Edge::IsrSlices, Edge::LastPeriod].map(Self::Edge))
     }
 
     /// The scenarios that a seed can select. Those of failover limit usual times, not all.

@@ -78,7 +78,7 @@ pub(crate) fn draw(rng: &mut SplitMix, cluster: &Cluster, image: &Image) -> Opti
     })
 }
 
-pub(super) fn text(text: &str) -> StrBytes {
+pub(crate) fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 

@@ -108,6 +108,7 @@ impl World {
             if let Some(Cause::Fetch(id)) = cause.take_if(|own| matches!(own, Cause::Fetch(_))) {
                 ledger.fetched(id, now);
             }
+            let cause = ledger.find_isr_slice(cause, &node.isr_progress(), end);
             let level = node.raft().kraft_version() as i16;
             let since = self.now.saturating_sub(self.ailments.evidence_ms);
             let work = || Cause::Background(self.laws.listed.alibis(self.brokers.len(), since));

@@ -31,6 +31,8 @@ impl World {
             Edge::WholePowerCut => self.play_whole_power_cuts(),
             Edge::UnawareVoter => self.lose_the_leader_of_a_new_voter(),
             Edge::OwnWrites => self.read_own_writes(),
+            Edge::IsrSlices => self.interrupt_isr_slices(),
+            Edge::LastPeriod => self.keep_the_last_period(),
             Edge::DoubtedSnapshot => self.crash_with_a_doubted_snapshot(),
             Edge::FarHungLeader => self.hang_a_far_leader(),
             Edge::AfterUncleanElection => self.crash_after_unclean_elections(),

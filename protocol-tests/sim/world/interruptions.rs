@@ -35,7 +35,7 @@ fn bulk_topic() -> String {
     format!("{SPARED}bulk")
 }
 
-fn deletion(topic: String) -> Request {
+pub(super) fn deletion(topic: String) -> Request {
     let topic = DeleteTopicState::default().with_name(Some(TopicName(topic.into())));
     let request = DeleteTopicsRequest::default().with_topics(vec![topic]);
     Request::DeleteTopics(request.with_timeout_ms(60_000))
@@ -91,13 +91,13 @@ impl World {
     }
 
     /// The request reaches the leader before its next step.
-    fn request_at_once(&mut self, version: i16, request: Request) {
+    pub(super) fn request_at_once(&mut self, version: i16, request: Request) {
         let leader = self.leader_now();
         self.call_arrived(Call::new(Caller::Absent, leader, version, request));
     }
 
     /// Waits for a working quorum, and adds a voter again that the script has removed.
-    fn restore_quorum(&mut self) {
+    pub(super) fn restore_quorum(&mut self) {
         self.until_leader("a leader after an interruption", None);
         self.until_progress("after an interruption", 1);
         self.until_all_follow();

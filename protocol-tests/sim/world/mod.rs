@@ -26,6 +26,7 @@ mod healing;
 mod illness;
 mod impostor;
 mod interruptions;
+mod isr_slices;
 mod link;
 mod long_work;
 mod losses;
@@ -42,6 +43,7 @@ mod process;
 mod propagation;
 mod queries;
 mod recovery;
+mod retention;
 mod rot;
 mod run;
 mod script;
@@ -179,6 +181,7 @@ impl World {
         {
             config.cluster.has_elr = seed % 2 == 1;
         }
+        own_draws::keep_last_period(seed, &mut config);
         let queries = Queries::new(seed, &config);
         let mut rng = Generators::new(&mut root);
         let nodes = config.nodes();

@@ -10,7 +10,7 @@ use crate::brokers::metadata::FetchVersion;
 use crate::brokers::replica::Lag;
 use crate::chance::{Chance, pick, rate};
 use crate::config::{Config, Kind, has_audit_records};
-use crate::edges::{Edge, FIRST_AILING_SEED, Interrupted};
+use crate::edges::{Edge, FIRST_AILING_SEED, Interrupted, REPLAYABLE_MS};
 use crate::scenarios::Scenario;
 
 /// See `file_faults.rs`.
@@ -130,6 +130,16 @@ impl Queries {
             ),
             rng,
         }
+    }
+}
+
+/// Earlier seeds have only Kafka's retention.
+const FIRST_REPLAYABLE_SEED: u64 = 3_000;
+
+/// A third of the random runs has the default retention.
+pub(super) fn keep_last_period(seed: u64, config: &mut Config) {
+    if config.kind == Kind::Random && seed >= FIRST_REPLAYABLE_SEED && seed.is_multiple_of(3) {
+        config.snapshots.retention.replayable_ms = Some(REPLAYABLE_MS);
     }
 }
 

@@ -12,6 +12,7 @@ use super::long_work::Interruption;
 use super::{Event, World};
 use crate::chance::Chance;
 use crate::disk::Change;
+use crate::process::PLENTY_OF_BYTES;
 
 impl World {
     /// A node submits a command.
@@ -57,6 +58,10 @@ impl World {
             Command::MoveLogStart { to, .. } => {
                 disk.start = to.offset;
                 self.count("old log deleted");
+                self.maybe_crash(at, Chance(150));
+            }
+            Command::DeleteSnapshot(_) => {
+                self.count("snapshot deleted between two others");
                 self.maybe_crash(at, Chance(150));
             }
             Command::RestartLog { token, at: id } => {
@@ -193,8 +198,9 @@ impl World {
 
     pub(super) fn job_done(&mut self, at: usize, life: u64, kind: JobKind) {
         if self.is_life(at, life) {
-            let completion = self.run_job(at, kind);
-            if let Some(Completion::SnapshotWritten(stored)) = &completion {
+            let mut completion = self.run_job(at, kind);
+            if let Some(Completion::SnapshotWritten { stored, free_bytes }) = &mut completion {
+                free_bytes.get_or_insert(PLENTY_OF_BYTES);
                 let loaded = self.load(at, stored.id).map(drop);
                 law!(loaded.is_ok(), "{at} wrote a snapshot: {loaded:?}");
             }
@@ -237,7 +243,7 @@ impl World {
                     .iter_mut()
                     .for_each(|it| it.has_failed = true);
             }
-            Completion::SnapshotWritten(_) => self.count("snapshot written"),
+            Completion::SnapshotWritten { .. } => self.count("snapshot written"),
             Completion::SnapshotNotWritten { .. } => self.count("snapshot not written"),
             Completion::Read { .. } => self.count("log read from the disk"),
             _ => {}

@@ -8,6 +8,8 @@
 //!   leader has reported.
 //! * A snapshot replaces only a log that ends before it. The start of a log moves only forward, to
 //!   a snapshot whose records are committed and durable.
+//! * A single snapshot is deleted only if a newer one is durable. The log neither starts at it, nor
+//!   will later.
 
 use kraftd_core::disk::{Command, Completion};
 use kraftd_core::node::Event;
@@ -23,6 +25,8 @@ pub(super) struct Logs {
     divergences: Vec<(Epoch, OffsetAndEpoch)>,
     /// The snapshots that this process has begun to write or to fetch, and that are not durable.
     unfinished: Vec<OffsetAndEpoch>,
+    /// The snapshots that this process has deleted without the log before them.
+    deleted: Vec<OffsetAndEpoch>,
 }
 
 impl Logs {
@@ -40,14 +44,21 @@ impl Logs {
     }
 
     fn is_durable(&self, node: &Node<'_>, id: OffsetAndEpoch) -> bool {
-        node.disk.snapshots.contains(&id) && !self.unfinished.contains(&id)
+        let is_gone = self.unfinished.contains(&id) || self.deleted.contains(&id);
+        node.disk.snapshots.contains(&id) && !is_gone
+    }
+
+    /// Whether the log does not start at this snapshot, and a newer one is durable.
+    fn lies_between(&self, node: &Node<'_>, id: OffsetAndEpoch) -> bool {
+        let mut newer = node.disk.snapshots.iter().filter(|other| **other > id);
+        id.offset > node.disk.start && newer.any(|other| self.is_durable(node, *other))
     }
 }
 
 impl Law for Logs {
     fn event(&mut self, _: &mut Node<'_>, event: &Event) {
         if let Event::Disk(
-            Completion::SnapshotWritten(stored)
+            Completion::SnapshotWritten { stored, .. }
             | Completion::SnapshotReceived {
                 outcome: Ok(stored),
                 ..
@@ -105,6 +116,10 @@ impl Law for Logs {
                 (node.disk.start..=node.disk.durable.end()).contains(&to.offset)
                     && log.has(*to)
                     && self.is_durable(node, *to)
+            }
+            Command::DeleteSnapshot(id) => {
+                self.deleted.push(*id);
+                self.lies_between(node, *id)
             }
             Command::WriteSnapshot(order) => {
                 if !node.disk.snapshots.contains(&order.id) {

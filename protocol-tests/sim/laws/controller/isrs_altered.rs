@@ -5,8 +5,10 @@
 //! session, if the leader is listed or could then take no writes.
 
 use kafka_protocol::messages::alter_partition_request::PartitionData;
-use kafka_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse};
-use kraftd_core::types::ErrorCode as Code;
+use kafka_protocol::messages::alter_partition_response::PartitionData as PartitionResult;
+use kafka_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse, BrokerId};
+use kraftd_core::records::Record;
+use kraftd_core::types::{ErrorCode as Code, Uuid};
 
 use super::model::{self, Found, contains_all, has_duplicate};
 use super::partitions_changed::Plan;
@@ -70,41 +72,71 @@ fn may_keep_followers(it: &Decision<'_>, soft: &mut Soft, found: &Found<'_>) -> 
         && now - *since <= it.settings.session_timeout_ms
 }
 
-pub(super) fn holds(
-    it: &mut Decision<'_>,
-    soft: &mut Soft,
-    version: i16,
-    request: &AlterPartitionRequest,
-    reply: &AlterPartitionResponse,
-) {
-    let (mut plan, mut changed) = (Plan::default(), Vec::new());
-    let mut results = reply.topics.iter().flat_map(|topic| &topic.partitions);
-    for named in &request.topics {
-        let topic = it.before.topic_by_id(named.topic_id);
-        for wanted in &named.partitions {
-            let result = results.next().expect("a result for each partition");
-            let found = Found::new(it.before, topic, wanted.partition_index);
-            let members = members(version, wanted);
-            let due = match &found {
-                None if topic.is_none() => Some((Code::UnknownTopicId, "ISR of an unknown topic")),
-                None => Some((Code::UnknownTopicOrPartition, "ISR of no partition")),
-                Some(found) if changed.contains(&found.key) => {
-                    Some((Code::InvalidUpdateVersion, "ISR changed twice"))
-                }
-                Some(found) => error(found, request.broker_id.0, wanted, &members).or_else(|| {
-                    let code = Code::OperationNotAttempted;
-                    let drops_all = members.len() == 1 && found.old.isr.len() > 1;
-                    (drops_all
-                        && result.error_code == code.code()
-                        && may_keep_followers(it, soft, found))
-                    .then_some((code, "ISR without followers refused"))
-                }),
-            };
-            let Some(found) = found.as_ref().filter(|_| due.is_none()) else {
-                let old = found.map(|it| it.old);
-                it.expect(due, result.error_code, &(wanted, old));
-                continue;
-            };
+/// The partitions of a request that one step decides, each with its topic.
+pub(crate) struct Slice {
+    pub version: i16,
+    /// The broker and its epoch.
+    pub sender: (i32, i64),
+    pub partitions: Vec<(Uuid, PartitionData)>,
+}
+
+impl Slice {
+    pub(super) fn whole(version: i16, request: &AlterPartitionRequest) -> Self {
+        let partitions = request.topics.iter().flat_map(|topic| {
+            let own = topic.partitions.iter();
+            own.map(|wanted| (topic.topic_id, wanted.clone()))
+        });
+        Self {
+            version,
+            sender: (request.broker_id.0, request.broker_epoch),
+            partitions: partitions.collect(),
+        }
+    }
+}
+
+/// The result that the response must have for one partition, with its topic and its reason.
+#[derive(Debug)]
+pub(super) struct Expected {
+    topic_id: Uuid,
+    result: PartitionResult,
+    why: Option<&'static str>,
+}
+
+fn has_record(it: &Decision<'_>, found: &Found<'_>) -> bool {
+    it.records().any(|record| {
+        matches!(record, Record::PartitionChange(change)
+            if (change.topic_id, change.partition_id) == found.key)
+    })
+}
+
+/// Checks the records of a step, and returns the results of its partitions.
+pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, slice: &Slice) -> Vec<Expected> {
+    let (sender, sender_epoch) = slice.sender;
+    let is_stale = model::broker(it.before, sender).is_none_or(|it| it.epoch.0 != sender_epoch);
+    let mut plan = Plan::default();
+    let mut changed = Vec::new();
+    let mut expected = Vec::new();
+
+    for (topic_id, wanted) in &slice.partitions {
+        let topic = it.before.topic_by_id(*topic_id);
+        let found = Found::new(it.before, topic, wanted.partition_index);
+        let members = members(slice.version, wanted);
+        let mut verdict = match &found {
+            _ if is_stale => Some((Code::StaleBrokerEpoch, "ISR slice of a stale broker epoch")),
+            None if topic.is_none() => Some((Code::UnknownTopicId, "ISR of an unknown topic")),
+            None => Some((Code::UnknownTopicOrPartition, "ISR of no partition")),
+            Some(found) if changed.contains(&found.key) => {
+                Some((Code::InvalidUpdateVersion, "ISR changed twice"))
+            }
+            Some(found) => error(found, sender, wanted, &members).or_else(|| {
+                let drops_all = members.len() == 1 && found.old.isr.len() > 1;
+                (drops_all && !has_record(it, found) && may_keep_followers(it, soft, found))
+                    .then_some((Code::OperationNotAttempted, "ISR without followers refused"))
+            }),
+        };
+
+        let mut result = PartitionResult::default().with_partition_index(wanted.partition_index);
+        if let (Some(found), None) = (&found, verdict) {
             let mut wish = found.wish();
             wish.state.isr = members.iter().map(|it| it.0).collect();
             wish.state.is_recovering = wanted.leader_recovery_state == 1;
@@ -112,22 +144,50 @@ pub(super) fn holds(
             let new = due.states(it, found).remove(0);
             let is_change = plan.add(found, due);
             changed.extend(is_change.then_some(found.key));
-            let moved = (Code::NewLeaderElected, "ISR that elects another leader");
-            let moved = (new.leader != found.old.leader).then_some(moved);
-            let epochs = (
-                new.leader_epoch,
-                found.partition_epoch + i32::from(is_change),
-            );
-            law!(
-                !it.expect(moved, result.error_code, &(wanted, &found.old))
-                    || ((result.leader_epoch, result.partition_epoch) == epochs
-                        && result.partition_index == wanted.partition_index
-                        && result.leader_id.0 == new.leader
-                        && result.leader_recovery_state == i8::from(new.is_recovering)
-                        && result.isr.iter().map(|id| &id.0).eq(&new.isr)),
-                "{result:?} instead of {new:?}"
-            );
+
+            if new.leader == found.old.leader {
+                result = result
+                    .with_leader_id(BrokerId(new.leader))
+                    .with_leader_epoch(new.leader_epoch)
+                    .with_partition_epoch(found.partition_epoch + i32::from(is_change))
+                    .with_leader_recovery_state(i8::from(new.is_recovering))
+                    .with_isr(new.isr.into_iter().map(BrokerId).collect());
+            } else {
+                verdict = Some((Code::NewLeaderElected, "ISR that elects another leader"));
+            }
         }
+
+        if let Some((code, why)) = verdict {
+            result.error_code = code.code();
+            it.count(why);
+        }
+        expected.push(Expected {
+            topic_id: *topic_id,
+            result,
+            why: verdict.map(|(_, why)| why),
+        });
     }
+
     plan.holds(it, true);
+    expected
+}
+
+pub(super) fn is_answered(expected: &[Expected], response: &AlterPartitionResponse) {
+    let results = Vec::from_iter(response.topics.iter().flat_map(|topic| {
+        let own = topic.partitions.iter();
+        own.map(|result| (topic.topic_id, result))
+    }));
+    law!(
+        results.len() == expected.len(),
+        "{response:?} instead of {expected:?}"
+    );
+
+    for (found, due) in results.into_iter().zip(expected) {
+        law!(
+            found == (due.topic_id, &due.result),
+            "{found:?} instead of {:?} ({:?})",
+            due.result,
+            due.why
+        );
+    }
 }

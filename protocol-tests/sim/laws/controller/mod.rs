@@ -20,6 +20,7 @@ mod doubts;
 mod elections_requested;
 mod endings_recorded;
 mod heartbeats_answered;
+mod isr_slices;
 mod isrs_altered;
 pub(crate) mod late_hosts;
 pub(crate) mod logs_compared;
@@ -35,6 +36,8 @@ mod sick_brokers_moved;
 use std::collections::VecDeque;
 
 use decision::{Decision, Outcome, Soft, Verdict, code_of, first};
+use isr_slices::SlicedRequests;
+use isrs_altered::Slice;
 use kraftd_core::controller::safeguards::CrashSignal;
 use kraftd_core::controller::{Reply, Request, Settings};
 use kraftd_core::types::log_end::LogQuery;
@@ -53,7 +56,9 @@ pub(crate) enum Cause {
     /// A node has fetched the metadata.
     Fetch(NodeId),
     LogEnds(Box<Answered>),
-    /// Periodic work, or a further step of a request.
+    /// A step of an AlterPartition request that needs several.
+    IsrSlice(Ticket, Slice),
+    /// Periodic work, or a further step of another request.
     Background(Alibis),
     /// A request with several steps has got its reply.
     End(Ticket),
@@ -112,6 +117,7 @@ pub(crate) struct Ledger {
     entries: VecDeque<Entry>,
     soft: Soft,
     doubts: doubts::Doubts,
+    sliced: SlicedRequests,
 }
 
 impl Ledger {
@@ -122,6 +128,7 @@ impl Ledger {
             entries: VecDeque::new(),
             soft: Soft::default(),
             doubts: doubts::Doubts::default(),
+            sliced: SlicedRequests::default(),
         }
     }
 
@@ -136,6 +143,25 @@ impl Ledger {
             is_refused: false,
             held_reply: None,
         });
+    }
+
+    /// Replaces the cause of a call that has decided a slice of an AlterPartition request. After
+    /// the call, the next record gets the offset `end`, and the controller has this `progress`.
+    pub(crate) fn find_isr_slice(
+        &mut self,
+        mut cause: Option<Cause>,
+        progress: &[(Ticket, usize)],
+        end: Offset,
+    ) -> Option<Cause> {
+        if let Some(Cause::Request(ticket, version, request)) = &cause
+            && let Request::AlterPartition(request) = &**request
+            && self.sliced.arrived(*ticket, (*version, request), progress)
+        {
+            cause = None;
+        }
+
+        let slice = self.sliced.next_slice(progress, (self.end, end));
+        cause.or(slice.map(|(ticket, slice)| Cause::IsrSlice(ticket, slice)))
     }
 
     pub(crate) fn queried(&mut self, query: Box<LogQuery>, now: Now) {
@@ -170,6 +196,14 @@ impl Ledger {
         (ticket, now): (Ticket, Now),
         reply: &Result<Reply, ApiError>,
     ) {
+        if self.sliced.replies(ticket, reply, context.log.end()) {
+            let is_own = |it: &Entry| matches!(it.cause, Cause::IsrSlice(own, _) if own == ticket);
+            while self.entries.iter().any(is_own) {
+                self.check_next(context, None);
+            }
+            return self.sliced.answered(ticket, reply, context.counts);
+        }
+
         let Some(at) = self.position_of(ticket) else {
             return self.called(Cause::End(ticket), self.end, now, 0);
         };
@@ -267,6 +301,10 @@ impl Ledger {
                 return logs_compared::fetched(it, id);
             }
             Cause::LogEnds(answered) => logs_compared::answered(it, *answered),
+            Cause::IsrSlice(ticket, slice) => {
+                let expected = isrs_altered::holds(it, soft, &slice);
+                self.sliced.checked(ticket, expected);
+            }
             Cause::Background(alibis) => background_work::holds(it, soft, &alibis),
             Cause::End(_) => {}
         }
@@ -315,7 +353,8 @@ fn check_request(
             heartbeats_answered::holds(it, soft, request, reply);
         }
         (Request::AlterPartition(request), Some(Reply::AlterPartition(reply))) => {
-            isrs_altered::holds(it, soft, version, request, reply);
+            let expected = isrs_altered::holds(it, soft, &Slice::whole(version, request));
+            isrs_altered::is_answered(&expected, reply);
         }
         (Request::AssignReplicasToDirs(request), Some(Reply::AssignReplicasToDirs(reply))) => {
             soft.moved.insert(request.broker_id.0);
