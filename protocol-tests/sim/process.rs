@@ -75,6 +75,8 @@ pub(crate) struct Process {
     pub wake: Option<(Instant, u64)>,
     /// Time of the last timer, and the number of timers at that time.
     pub idle_wakes: (u64, u64),
+    /// The end of the replayed records at the last timer.
+    pub replayed_end: Offset,
     /// It has taken events from its queue without settling.
     pub is_gathering: bool,
     pub stopping: bool,
@@ -127,6 +129,7 @@ impl Process {
             is_loading: false,
             wake: None,
             idle_wakes: (0, 0),
+            replayed_end: Offset::ZERO,
             is_gathering: false,
             stopping: false,
             has_failed: false,

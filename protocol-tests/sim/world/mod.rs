@@ -312,7 +312,16 @@ impl World {
                 (time, count) if time == self.now => (time, count + 1),
                 _ => (self.now, 0),
             };
-            law!(process.idle_wakes.1 < 200, "{at} requests endless timers");
+
+            // With one record in a slice, a standby needs a timer for each batch of its backlog.
+            let replayed_end = process.node.replayed_end();
+            let replayed_before = std::mem::replace(&mut process.replayed_end, replayed_end);
+            let is_replaying = replayed_end > replayed_before && !process.node.published().active;
+            if process.idle_wakes.1 >= 200 {
+                law!(is_replaying, "{at} requests endless timers");
+                process.idle_wakes.1 = 0;
+                self.count("excused timers of a long replay");
+            }
         }
         self.input(at, kraftd_core::node::Event::WakeUp);
     }
