@@ -33,7 +33,7 @@ const PERIOD: Duration = Duration::from_secs(10);
 /// Lets requests in between two parts of a long log.
 const PAUSE: Duration = Duration::from_millis(10);
 /// A burst changes at least one in so many partitions. Up to there, an old image costs little.
-const PARTITIONS_PER_CHANGE: usize = 50;
+const PARTITIONS_PER_CHANGE: usize = 100;
 /// Fewer records are cheap in any cluster, so its graphs get each of them.
 const BURST_RECORDS_MIN: usize = 5_000;
 /// A burst continues while each step of this time has at least [`BUSY_RECORDS`].

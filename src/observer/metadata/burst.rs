@@ -3,10 +3,9 @@
 
 use std::collections::VecDeque;
 
-use bytes::Bytes;
 use foldhash::HashSet;
 use kraftd_core::records::batch::{Batch, RawRecord};
-use kraftd_core::records::{Record, VersionedRecord};
+use kraftd_core::records::{Record, RoutineChange, VersionedRecord};
 use kraftd_core::types::Offset;
 
 /// The events of these records can show any partition.
@@ -39,34 +38,47 @@ pub struct Burst {
     /// The last change without an event.
     pub last: Offset,
     /// The only partitions that events show; `None` if all need their replay.
-    pub(super) shown: Option<HashSet<Bytes>>,
+    pub(super) shown: Option<HashSet<PartitionBytes>>,
 }
 
 impl Burst {
     /// A burst has more than `most` changes. The last `kept` of them get their events.
     pub fn find(batches: &[Batch], most: usize, kept: usize) -> Option<Self> {
-        let (mut newest, mut changes, mut shows_all) = (VecDeque::new(), 0, false);
-        let batches = batches.iter().filter(|it| !it.is_control());
-        for raw in batches.flat_map(Batch::records).flatten() {
-            let decoded = || VersionedRecord::decode(raw.value.as_deref()?).ok();
-            let name = raw.type_name().unwrap_or_default();
-            if raw.changes_partition()
-                || (name == "PARTITION_RECORD" && decoded().is_some_and(|it| is_change(&it.record)))
-            {
-                changes += 1;
-                newest.push_back(raw);
-                newest.drain(..newest.len().saturating_sub(kept + 1));
-            } else {
-                shows_all |= SHOW_PARTITIONS.contains(&name);
-            }
+        let records: usize = batches.iter().map(|batch| batch.count() as usize).sum();
+        if records <= most {
+            return None;
         }
-        let last = newest.pop_front().filter(|_| changes > most.max(kept))?;
-        let shown = newest
-            .iter()
-            .filter_map(partition)
-            .map(Bytes::copy_from_slice);
+
+        let mut newest = VecDeque::new();
+        let mut changes = 0;
+        let mut shows_all = false;
+        for batch in batches.iter().filter(|batch| !batch.is_control()) {
+            batch.records().visit_values(|offset, value| {
+                if RoutineChange::read(value).is_none() {
+                    let Ok(VersionedRecord { record, .. }) = VersionedRecord::decode(value) else {
+                        return;
+                    };
+                    if !is_change(&record) {
+                        shows_all |= SHOW_PARTITIONS.contains(&record.name());
+                        return;
+                    }
+                }
+
+                changes += 1;
+                if newest.len() > kept {
+                    newest.pop_front();
+                }
+                newest.push_back((offset, partition(value)));
+            });
+        }
+
+        if changes <= most.max(kept) {
+            return None;
+        }
+        let (last, _) = newest.pop_front()?;
+        let shown = newest.into_iter().filter_map(|(_, partition)| partition);
         Some(Self {
-            last: last.offset,
+            last,
             shown: (!shows_all).then(|| shown.collect()),
         })
     }
@@ -80,10 +92,23 @@ impl Burst {
     }
 
     pub(super) fn needs_replay(&self, raw: &RawRecord) -> bool {
-        match (&self.shown, partition(raw)) {
-            (Some(shown), Some(it)) if raw.changes_partition() => shown.contains(it),
+        match (&self.shown, raw.value.as_deref().and_then(partition)) {
+            (Some(shown), Some(it)) if raw.changes_partition() => shown.contains(&it),
             _ => true,
         }
+    }
+
+    /// False if `batch` has only routine changes of partitions that no event shows.
+    pub(super) fn needs_batch(&self, batch: &Batch) -> bool {
+        let Some(shown) = &self.shown else {
+            return true;
+        };
+        let mut needless = 0;
+        batch.records().visit_values(|_, value| {
+            let is_hidden = partition(value).is_some_and(|own| !shown.contains(&own));
+            needless += u32::from(is_hidden && RoutineChange::read(value).is_some());
+        });
+        needless < batch.count()
     }
 
     pub(super) fn hides(&self, record: &Record, offset: Offset) -> bool {
@@ -99,7 +124,10 @@ const fn is_change(record: &Record) -> bool {
     }
 }
 
-/// Both records of a partition have its index and its topic id after frame, type and version.
-fn partition(raw: &RawRecord) -> Option<&[u8]> {
-    raw.value.as_deref()?.get(3..23)
+/// The index and the topic id of a partition.
+type PartitionBytes = [u8; 20];
+
+/// Both records of a partition have these bytes after frame, type and version.
+fn partition(value: &[u8]) -> Option<PartitionBytes> {
+    value.get(3..)?.first_chunk().copied()
 }

@@ -154,11 +154,11 @@ impl Feed {
         events: &mut Vec<Event>,
     ) {
         burst.shown.take_if(|_| result.is_none());
-        for batch in batches {
+        for batch in batches.iter().filter(|batch| burst.needs_batch(batch)) {
             self.apply_with(None, Some(&burst), batch, events);
         }
-        if let Some(image) = result {
-            self.adopt(image.clone(), self.end());
+        if let (Some(image), Some(last)) = (result, batches.last()) {
+            self.adopt(image.clone(), last.end_offset());
         }
     }
 

@@ -161,7 +161,7 @@ impl Ledger {
         }
 
         let slice = self.sliced.next_slice(progress, (self.end, end));
-        cause.or(slice.map(|(ticket, slice)| Cause::IsrSlice(ticket, slice)))
+        cause.or_else(|| slice.map(|(ticket, slice)| Cause::IsrSlice(ticket, slice)))
     }
 
     pub(crate) fn queried(&mut self, query: Box<LogQuery>, now: Now) {

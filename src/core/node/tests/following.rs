@@ -76,7 +76,7 @@ fn long_replay_pauses_after_each_slice() {
 
     for (_, batch_end, _) in &log[..log.len() - 1] {
         assert_eq!(bench.node.metadata.working().end(), *batch_end);
-        assert_eq!(bench.node.next_wakeup(), crate::types::Instant(0));
+        assert_eq!(bench.node.next_wakeup(), Instant(0));
         bench.step(Event::WakeUp);
     }
     assert_eq!(bench.published.end, end);
