@@ -20,8 +20,9 @@ pub(super) const READINGS_MAX: usize = 1_000;
 /// So many open writes show a disk that falls behind, long before its queue is full.
 pub(super) const BACKLOG_WRITES: usize = 16;
 
-/// Limit of the durable batches in memory.
-const TAIL_BYTES_MAX: usize = 4 << 20;
+/// Limit of the durable batches in memory: about ten slices. A replica that is further behind gets
+/// its records from the page cache.
+const TAIL_BYTES_MAX: usize = 1 << 20;
 
 /// A write that is not durable yet.
 struct OpenWrite {
