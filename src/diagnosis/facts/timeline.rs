@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::Hash;
+use std::sync::Arc;
 
 use foldhash::quality::FixedState;
 use indexmap::IndexMap;
@@ -176,7 +177,8 @@ pub struct Timeline {
     start: Option<(Offset, Timestamp)>,
     end: Offset,
     brokers: BTreeMap<i32, BrokerPast>,
-    partitions: Recent<PartitionKey, PartitionPast>,
+    /// Up to 25 MB. A copy of the timeline shares them until a partition changes.
+    partitions: Arc<Recent<PartitionKey, PartitionPast>>,
     /// The last change of `min.insync.replicas` by topic; of the brokers under the empty name.
     min_isr: Recent<String, Timestamp>,
     acls: Recent<Uuid, Timestamp>,
@@ -249,7 +251,7 @@ impl Timeline {
     fn skip(&mut self, change: RoutineChange, offset: Offset, time: Timestamp) {
         self.advance(offset, offset.next(), time);
         let key = (change.topic_id, change.partition_id);
-        self.partitions.forget(&key, time);
+        Arc::make_mut(&mut self.partitions).forget(&key, time);
 
         let has_moved = change.has_new_leader || self.leader_moved == Some(time);
         self.leader_moved = has_moved.then_some(time);
@@ -290,7 +292,8 @@ impl Timeline {
                 self.change_partition(it, time, announced);
             }
             Record::Partition(it) if it.isr.len() < it.replicas.len() => {
-                let past = self.partitions.entry((it.topic_id, it.partition_id), time);
+                let key = (it.topic_id, it.partition_id);
+                let past = Arc::make_mut(&mut self.partitions).entry(key, time);
                 past.set_isr(&it.isr, time, true);
             }
             Record::Topic(it) => self.internal.create(&it.name, it.topic_id, time),
@@ -385,7 +388,7 @@ impl Timeline {
     ) {
         let key = (it.topic_id, it.partition_id);
         let is_known = self.is_whole() && self.partitions.horizon.is_none();
-        let past = self.partitions.entry(key, time);
+        let past = Arc::make_mut(&mut self.partitions).entry(key, time);
         let is_unclean = past.follow_recovery(it);
         let is_own = |rescue: &Rescue| rescue.announces(it.topic_id, it.partition_id, it.leader);
         if let Some(rescue) = announced.filter(is_own) {

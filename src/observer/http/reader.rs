@@ -1,5 +1,6 @@
 //! Reads the node's metadata: the current one from memory, earlier ones from the log.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -12,11 +13,12 @@ use kraftd_core::types::{Offset, Timestamp};
 use kraftd_diagnosis::acceptance::Acceptance;
 use kraftd_diagnosis::facts::series::Series;
 use kraftd_diagnosis::{Counts, Recurrences, diagnose};
-use tokio::sync::Notify;
+use tokio::runtime::Builder;
+use tokio::sync::{Notify, oneshot};
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use super::response::Error;
-use super::workers::Workers;
 use crate::observer::metadata::changes::Changes;
 use crate::observer::metadata::live::Live;
 pub(super) use crate::observer::metadata::observation::Metadata;
@@ -98,6 +100,11 @@ pub(super) struct Reader {
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Returns `None` after a panic, which has been logged. The next step may succeed.
+fn survive<T>(step: impl FnOnce() -> T) -> Option<T> {
+    catch_unwind(AssertUnwindSafe(step)).ok()
 }
 
 /// The counts keep their image, and a start or a gap may still change every partition.
@@ -254,25 +261,36 @@ impl Reader {
     }
 
     /// Works ahead of the requests, until the task is aborted.
+    ///
+    /// One thread does all steps. Each further one would keep memory in its own allocator arena,
+    /// and a step would have to copy the counts and the timeline while another one reads them.
     pub(super) async fn maintain(self: Arc<Self>, acceptance: Arc<Acceptance>) {
-        tokio::join!(
-            Arc::clone(&self).follow_images(),
-            self.maintain_recurrences(acceptance)
-        );
+        let (_until_aborted, aborted) = oneshot::channel::<()>();
+        let steps = async move {
+            tokio::select! {
+                _ = aborted => {}
+                () = self.follow_images() => {}
+                () = self.maintain_recurrences(&acceptance) => {}
+            }
+        };
+
+        let thread = spawn_blocking(move || {
+            let runtime = Builder::new_current_thread().enable_time().build();
+            runtime.map(|runtime| runtime.block_on(steps))
+        });
+        if let Ok(Err(error)) = thread.await {
+            tracing::warn!("Cannot prepare the status page in the background: {error}");
+        }
     }
 
     /// Requests are too rare to show that a problem comes and goes, so the node looks itself.
-    async fn maintain_recurrences(self: Arc<Self>, acceptance: Arc<Acceptance>) {
-        let worker = Workers::new(1);
+    async fn maintain_recurrences(&self, acceptance: &Acceptance) {
         let mut interval = DIAGNOSIS_INTERVAL;
         loop {
             sleep(interval).await;
             drop(self.burst.lock().await);
 
-            let reader = Arc::clone(&self);
-            let acceptance = Arc::clone(&acceptance);
-            // A panic has been logged.
-            let took = worker.run(move || reader.note_problems(&acceptance)).await;
+            let took = survive(|| self.note_problems(acceptance));
             interval =
                 (took.unwrap_or(PERIOD) * DIAGNOSIS_BACKOFF).clamp(DIAGNOSIS_INTERVAL, 2 * PERIOD);
         }
@@ -305,28 +323,22 @@ impl Reader {
 
     /// Keeps counts, timeline and series fresh, so that the first request is fast, and releases old
     /// images.
-    async fn follow_images(self: Arc<Self>) {
-        let worker = Workers::new(1);
+    async fn follow_images(&self) {
         loop {
             let end = self.live.published().end;
             let is_series_deferred = self.older_series.is_deferred();
-            let reader = Arc::clone(&self);
-            let work = move || {
-                let has_more = reader.prepare();
-                lock(&reader.past).take_if(|(.., used)| used.elapsed() > PAST_TIME);
-                has_more
-            };
+            let has_more = survive(|| self.prepare());
+            lock(&self.past).take_if(|(.., used)| used.elapsed() > PAST_TIME);
 
-            // A panic has been logged.
-            let pause = match worker.run(work).await {
-                Ok(true) => PAUSE,
+            let pause = match has_more {
+                Some(true) => PAUSE,
                 // An observer has no log at first.
                 _ if end == Offset::ZERO => PERIOD / 50,
                 _ => PERIOD,
             };
             tokio::select! {
                 () = sleep(pause) => {}
-                () = self.burst_after(end) => self.sit_out_burst(&worker).await,
+                () = self.burst_after(end) => self.sit_out_burst().await,
                 () = self.series_wanted.notified() => {}
                 () = self.older_series.wanted(), if is_series_deferred => {}
             }
@@ -351,7 +363,7 @@ impl Reader {
     }
 
     /// Returns after [`CALM_TIME`] with few records, but at the latest after [`PERIOD`].
-    async fn sit_out_burst(self: &Arc<Self>, worker: &Workers) {
+    async fn sit_out_burst(&self) {
         let _burst = self.burst.lock().await;
         let start = Instant::now();
         let mut busy_at = start;
@@ -362,9 +374,7 @@ impl Reader {
             // Otherwise the counts of a request can stay for the next one.
             if is_busy {
                 busy_at = Instant::now();
-                let reader = Arc::clone(self);
-                // A panic has been logged.
-                let _ = worker.run(move || reader.release_images()).await;
+                survive(|| self.release_images());
             }
 
             sleep(BURST_STEP).await;
