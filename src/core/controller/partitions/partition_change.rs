@@ -319,7 +319,7 @@ impl<'a> Change<'a> {
         if !clean || !self.rules.elr_enabled {
             self.elr = Cow::default();
         }
-        if *self.elr != *self.old.elr() {
+        if differ(&self.elr, self.old.elr()) {
             record.eligible_leader_replicas = Some(self.elr.to_vec());
         }
     }
@@ -368,10 +368,10 @@ impl<'a> Change<'a> {
                 record.replicas = Some(self.replicas.to_vec());
             }
         }
-        if *self.removing != *self.old.removing() {
+        if differ(&self.removing, self.old.removing()) {
             record.removing_replicas = Some(self.removing.to_vec());
         }
-        if *self.adding != *self.old.adding() {
+        if differ(&self.adding, self.old.adding()) {
             record.adding_replicas = Some(self.adding.to_vec());
         }
     }
@@ -385,6 +385,12 @@ pub fn keep_directory(record: &mut PartitionChangeRecord, broker: i32, directory
     if let Some((_, place)) = places.find(|(id, _)| **id == broker) {
         *place = directory;
     }
+}
+
+/// For lists that are mostly empty. `!=` calls `memcmp`, which on some processors is slow for the
+/// unmapped address of an empty list.
+fn differ(new: &[i32], old: &[i32]) -> bool {
+    !new.iter().eq(old)
 }
 
 fn contains_all(set: &[i32], wanted: &[i32]) -> bool {
