@@ -24,6 +24,7 @@ use kraftd_diagnosis::{ClusterFacts, Fact, Suspects};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::activity::Activity;
 use super::on_demand::OnDemand;
 use super::recent::Recent;
 use super::refreshed::Refreshed;
@@ -55,6 +56,7 @@ pub struct Live {
     /// With the time of its publication.
     status: ArcSwap<(Arc<Status>, Instant)>,
     commits: watch::Sender<Offset>,
+    activity: Activity,
     recent: Recent,
     older_changes: OnDemand,
     dir: PathBuf,
@@ -83,6 +85,7 @@ impl Live {
             published,
             status: ArcSwap::from_pointee((Arc::default(), Instant::now())),
             commits,
+            activity: Activity::default(),
             recent: Recent::default(),
             older_changes: OnDemand::default(),
             dir,
@@ -120,6 +123,10 @@ impl Live {
         self.commits.subscribe()
     }
 
+    pub const fn activity(&self) -> &Activity {
+        &self.activity
+    }
+
     /// Filled only while HTTP is on.
     pub const fn recent(&self) -> &Recent {
         &self.recent
@@ -138,7 +145,9 @@ impl Live {
     pub fn publish(&self, published: Arc<Published>) {
         let end = published.end;
         self.published.store(published);
-        self.commits.send_replace(end);
+
+        let previous_end = self.commits.send_replace(end);
+        self.activity.note_commit(end.0 - previous_end.0);
     }
 
     /// The counts of `observe --rehearse`.

@@ -8,6 +8,7 @@
 //! Paths and names are the shell's, below its `/image`: `topics/byName/foo/0`, `cluster/brokers/1`,
 //! `configs/TOPIC:foo/retention.ms`, ... [`tree`] lists the differences and their reasons.
 
+pub mod activity;
 pub mod burst;
 pub mod causes;
 pub mod change;

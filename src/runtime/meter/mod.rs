@@ -212,6 +212,7 @@ impl Duty {
                 (published.image.clone(), live.log_offset(&published))
             };
             for _ in 0..TICKS_PER_REPORT {
+                live.activity().search_allowed().await;
                 running.tick(metadata, warn_percent).await;
             }
 
