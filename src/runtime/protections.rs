@@ -396,7 +396,7 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
             exemption: exempt.renewed(image, settings),
         };
         live.set_protections(means.standings(), image);
-        if trials.running.is_empty() && live.activity().allows_search() {
+        if trials.running.is_empty() && live.activity().allows_search(Instant::now()) {
             trials.start(&trier, image, Offset(published.end.0 - 1));
         }
     }

@@ -27,31 +27,30 @@ pub struct Activity(ArcSwapOption<LargeCommits>);
 
 impl Activity {
     /// Only one thread calls this.
-    pub(super) fn note_commit(&self, records: i64) {
+    pub(super) fn note_commit(&self, records: i64, now: Instant) {
         if records < BURST_RECORDS {
             return;
         }
 
-        let now = Instant::now();
-        let first = self.burst_start().unwrap_or(now);
+        let first = self.burst_start(now).unwrap_or(now);
         self.0
             .store(Some(Arc::new(LargeCommits { first, last: now })));
     }
 
-    fn burst_start(&self) -> Option<Instant> {
+    fn burst_start(&self, now: Instant) -> Option<Instant> {
         let commits = self.0.load_full()?;
-        (commits.last.elapsed() < CALM_TIME).then_some(commits.first)
+        (now - commits.last < CALM_TIME).then_some(commits.first)
     }
 
     /// False in the first seconds of a burst.
-    pub fn allows_search(&self) -> bool {
-        self.burst_start()
-            .is_none_or(|start| start.elapsed() >= WAIT_MAX)
+    pub fn allows_search(&self, now: Instant) -> bool {
+        self.burst_start(now)
+            .is_none_or(|start| now - start >= WAIT_MAX)
     }
 
     /// Waits for [`Self::allows_search`].
     pub async fn search_allowed(&self) {
-        while !self.allows_search() {
+        while !self.allows_search(Instant::now()) {
             sleep(CALM_TIME / 4).await;
         }
     }
@@ -59,26 +58,30 @@ impl Activity {
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::advance;
-
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn search_waits_for_the_end_of_a_burst_but_not_for_ever() {
+    #[test]
+    fn search_waits_for_the_end_of_a_burst() {
         let activity = Activity::default();
-        activity.note_commit(BURST_RECORDS - 1);
-        assert!(activity.allows_search());
-
         let start = Instant::now();
-        activity.note_commit(BURST_RECORDS);
-        activity.search_allowed().await;
-        assert_eq!(start.elapsed(), CALM_TIME);
 
+        activity.note_commit(BURST_RECORDS - 1, start);
+        assert!(activity.allows_search(start));
+
+        activity.note_commit(BURST_RECORDS, start);
+        assert!(!activity.allows_search(start + CALM_TIME / 2));
+        assert!(activity.allows_search(start + CALM_TIME));
+    }
+
+    #[test]
+    fn endless_burst_delays_a_search_only_at_first() {
+        let activity = Activity::default();
         let start = Instant::now();
-        while start.elapsed() < 2 * WAIT_MAX {
-            activity.note_commit(BURST_RECORDS);
-            assert_eq!(activity.allows_search(), start.elapsed() >= WAIT_MAX);
-            advance(CALM_TIME / 2).await;
+
+        for step in 0..100 {
+            let age = CALM_TIME / 2 * step;
+            activity.note_commit(BURST_RECORDS, start + age);
+            assert_eq!(activity.allows_search(start + age), age >= WAIT_MAX);
         }
     }
 }

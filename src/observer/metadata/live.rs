@@ -147,7 +147,8 @@ impl Live {
         self.published.store(published);
 
         let previous_end = self.commits.send_replace(end);
-        self.activity.note_commit(end.0 - previous_end.0);
+        let records = end.0 - previous_end.0;
+        self.activity.note_commit(records, Instant::now());
     }
 
     /// The counts of `observe --rehearse`.
