@@ -42,6 +42,10 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 /// be this node. So the connection is replaced if it has not served a fetch for this time. That is
 /// longer than a usual election, after which the same controller would name the leader.
 const BOOTSTRAP_FRUITLESS_MAX: Duration = Duration::from_secs(2);
+/// A probe gets this many request timeouts, so that a slow link does not count as a broken one.
+const PROBE_TIMEOUTS: u32 = 4;
+/// TCP keepalive pauses while a probe is unacknowledged, so a probe must not take longer to fail.
+const PROBE_WAIT_MAX: Duration = Duration::from_secs(8);
 
 /// The connection to one other node.
 pub(super) struct Connector {
@@ -401,7 +405,7 @@ impl Connection<'_> {
             Some(queued) => queued.to != self.target,
             // Only when the core sets the address anew: otherwise requests to one address and
             // keeping another open would alternate.
-            None if protocol.waiting() > 0 || demand.keep_changes == self.keep_changes => false,
+            None if protocol.is_busy() || demand.keep_changes == self.keep_changes => false,
             None => demand
                 .keep_open
                 .as_ref()
@@ -454,11 +458,15 @@ impl Connection<'_> {
                 last_used = Instant::now();
             }
             let until = self.deadline(protocol, last_used);
+            let probe_at = self.next_probe(protocol);
             reserve(&mut buffer);
             tokio::select! {
                 () = self.connector.changed.notified() => {}
                 () = sleep_until(ready.renew_at.unwrap_or(until)),
                     if !renews && ready.renew_at.is_some() => {}
+                () = sleep_until(probe_at.unwrap_or(until)), if probe_at.is_some() => {
+                    protocol.probe(self.probe_deadline());
+                }
                 read = reader.read_buf(&mut buffer) => {
                     if let Err(end) = self.receive(read, &mut buffer, protocol) {
                         return end;
@@ -484,6 +492,27 @@ impl Connection<'_> {
                 }
             }
         }
+    }
+
+    /// When to test a kept connection that carries no requests.
+    ///
+    /// Followers send each other nothing until an election. TCP keepalive ends at the nearest
+    /// proxy or kernel, so only a response shows that the other voter could be asked for its vote.
+    fn next_probe(&self, protocol: &Protocol) -> Option<Instant> {
+        let is_kept = lock(&self.connector.demand).keep_open.is_some();
+        if !is_kept || protocol.waiting() > 0 {
+            return None;
+        }
+
+        let last_response = (*lock(&self.connector.last_response))?;
+        Some(last_response + self.connector.shared.settings.request_timeout)
+    }
+
+    /// When a probe that is sent now has failed. It never gets less time than a request.
+    fn probe_deadline(&self) -> Instant {
+        let request_timeout = self.connector.shared.settings.request_timeout;
+        let patience = PROBE_WAIT_MAX.min(request_timeout * PROBE_TIMEOUTS);
+        Instant::now() + patience.max(request_timeout)
     }
 
     /// Logs in again before the session expires.
@@ -549,6 +578,8 @@ impl Connection<'_> {
         *lock(&connector.last_response) = Some(Instant::now());
         match received {
             Received::OtherVersion => connector.connecting(),
+            // The core hears only of a probe that fails.
+            Received::Probed => {}
             Received::Open { pre_vote } => {
                 connector.connecting();
                 lock(&connector.status).error = None;

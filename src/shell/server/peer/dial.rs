@@ -65,8 +65,8 @@ pub(in crate::server) async fn connect(
     Err(PeerError::new(fault, text).at(CallStep::Connect))
 }
 
-/// Followers send each other nothing until an election. The kernel's probes show earlier that a
-/// link has failed, and keep a firewall from forgetting the connection.
+/// The kernel's probes show that the link of an idle connection has failed, and keep a firewall
+/// from forgetting the connection.
 fn configure(stream: &TcpStream) -> io::Result<()> {
     sockopt::set_tcp_keepidle(stream, PROBE_PAUSE)?;
     sockopt::set_tcp_keepintvl(stream, PROBE_PAUSE)?;

@@ -8,7 +8,8 @@
 //!
 //! The core thread never waits here: it leaves requests for the connector, whose task is woken. A
 //! request without an open connection opens one at once, because the core has its own pauses. Only
-//! connections that are kept open without requests are retried after a pause.
+//! connections that are kept open without requests are retried after a pause. Such a connection is
+//! also probed with ApiVersions, and fails without a response.
 //!
 //! Everything is limited: at most eight requests wait for one node, one more fails with
 //! `Silent` at once; `CONNECTORS_MAX` nodes are known; a response gets memory as its bytes

@@ -30,7 +30,7 @@ const PROGRESS_PAUSE: Duration = Duration::from_millis(50);
 #[derive(Clone, Copy, Debug)]
 struct Waiting {
     correlation: i32,
-    /// `None` for the first ApiVersions.
+    /// `None` for the first ApiVersions, and for a probe.
     call: Option<CallId>,
     api: Api,
     version: i16,
@@ -48,6 +48,8 @@ pub(super) enum Received {
     /// The other side needs an older ApiVersions, which is to be written.
     OtherVersion,
     Response(CallId, PeerAnswer),
+    /// The response to [`Protocol::probe`].
+    Probed,
 }
 
 /// The requests of one connection.
@@ -56,6 +58,8 @@ pub(super) struct Protocol {
     client_id: String,
     /// The highest common version of each of [`APIS`], once known.
     versions: Option<[Option<i16>; APIS.len()]>,
+    /// The version of the last ApiVersions request.
+    handshake_version: i16,
     waiting: VecDeque<Waiting>,
     correlation: i32,
     /// Size of the incomplete response and time at the last report of progress.
@@ -70,6 +74,7 @@ impl Protocol {
         let mut protocol = Self {
             client_id,
             versions: None,
+            handshake_version: apis::API_VERSIONS_MAX,
             waiting: VecDeque::new(),
             correlation: 0,
             reported: None,
@@ -80,9 +85,21 @@ impl Protocol {
     }
 
     fn write_api_versions(&mut self, version: i16, deadline: Instant) {
+        self.handshake_version = version;
         let body = |version, out: &mut BytesMut| apis::encode(&PeerRequest::Versions, version, out);
         let written = self.write(None, apis::API_VERSIONS, version, deadline, body);
         debug_assert!(written.is_ok(), "every version can be encoded");
+    }
+
+    /// Tests an open connection. ApiVersions needs no permission, and changes nothing on the other
+    /// side.
+    pub(super) fn probe(&mut self, deadline: Instant) {
+        self.write_api_versions(self.handshake_version, deadline);
+    }
+
+    /// Whether anything but a probe waits for a response.
+    pub(super) fn is_busy(&self) -> bool {
+        !self.is_open() || self.waiting.iter().any(|waiting| waiting.call.is_some())
     }
 
     /// Whether requests can be sent.
@@ -241,6 +258,7 @@ impl Protocol {
         self.reported = None;
         let waiting = self.read_header(&mut frame)?;
         let received = match waiting.call {
+            None if self.is_open() => Received::Probed,
             None => self.receive_versions(waiting, &frame)?,
             Some(call) => {
                 let response = responses::decode(waiting.api, waiting.version, frame);

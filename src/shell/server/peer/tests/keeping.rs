@@ -197,3 +197,55 @@ async fn dropped_peers_close_all_connections() {
     drop(client);
     serving.closed().await;
 }
+
+/// A client that probes after `request_timeout`, and its open connection to `server`.
+async fn probing(server: &Server, request_timeout: Duration) -> (Client, Serving) {
+    let settings = PeerSettings {
+        request_timeout,
+        ..settings()
+    };
+    let mut client = Client::new(settings, resolver::system());
+    client.peers.keep_open(&[server.peer()]);
+    let serving = server.open().await;
+    client.found().await;
+    (client, serving)
+}
+
+#[tokio::test]
+async fn kept_connection_that_carries_nothing_is_reported() {
+    let server = Server::new().await;
+    let (mut client, mut serving) = probing(&server, Duration::from_millis(500)).await;
+
+    // Answered probes are no news for the core.
+    serving.versions(&CURRENT).await;
+    let (unanswered, _) = serving.request().await;
+    assert_eq!(unanswered.api_key, 18);
+    client.assert_no_event();
+
+    // A lost peer would count as a crashed one, and could start an election.
+    client.assert_unreachable().await;
+    serving.closed().await;
+    let _serving = server.open().await;
+    client.found().await;
+}
+
+#[tokio::test]
+async fn probe_that_is_slower_than_a_request_keeps_the_connection() {
+    let (server, request_timeout) = (Server::new().await, Duration::from_secs(1));
+    let (mut client, mut serving) = probing(&server, request_timeout).await;
+
+    let (probe, _) = serving.request().await;
+    let early_end = timeout(request_timeout * 3 / 2, serving.closed()).await;
+    assert!(early_end.is_err(), "the connection is still open");
+
+    // A request need not wait for the probe's response.
+    client.send(1, &server.peer(), vote(false));
+    let (request, _) = serving.request().await;
+    let body = versions(&CURRENT, None);
+    serving.reply(probe.correlation_id, false, &body).await;
+    serving
+        .reply(request.correlation_id, true, &granted(2))
+        .await;
+    assert!(is_granted(client.answer().await.1));
+    client.assert_no_event();
+}
