@@ -10,3 +10,4 @@ mod observer;
 mod quorum_command;
 mod quorum_tools;
 mod transcripts;
+mod voter_lists;

@@ -6,7 +6,9 @@ use kraftd_core::types::silence::STOP_EVIDENCE_MS;
 use kraftd_core::types::{NodeId, NoteKind};
 
 use super::table::Check;
+use super::voter_lists::missing_voters;
 use crate::facts::cluster::ClusterFacts;
+use crate::facts::settings::VOTERS;
 use crate::facts::since::Since;
 use crate::facts::subject::Subject;
 use crate::finding::{Finding, Severity};
@@ -21,39 +23,76 @@ impl ClusterFacts {
     }
 }
 
-pub(super) fn finding(subject: &Subject<'_>, id: i32) -> Option<Finding> {
+/// The most certain cause first. `line` is the broker's list of controllers, or empty.
+fn advice(subject: &Subject<'_>, id: i32, line: &str) -> String {
     let (quorum, node) = (subject.quorum(), NodeId(id));
-    let line = subject
-        .facts
-        .cut_off(subject.image(), id)
-        .filter(|_| !subject.is_starting(id))?;
-    let leader = quorum
-        .leader
-        .and_then(|leader| subject.image().controllers().get(&leader));
-    let address = leader
-        .and_then(|leader| leader.endpoints.first())
-        .map(|endpoint| Replica::address(&endpoint.host, endpoint.port));
-    let advice = match address {
-        _ if quorum.refused.contains(&node) => "The controller has refused this broker's process; \
-            another finding says why."
-            .to_owned(),
-        _ if quorum
-            .last_fetch(node)
-            .is_some_and(|(_, ms)| ms <= STOP_EVIDENCE_MS) =>
-        {
-            "The broker fetches metadata, but its heartbeats fail. Unless it returns within \
-             seconds, read its log, and restart it."
-                .to_owned()
-        }
-        Some(address) if !line.is_empty() && !line.contains(&address) => format!(
-            "Its server.properties has {line}, but the active controller is at {address}. If that \
-             controller is not in that list, list all controllers, and restart the broker. \
-             Otherwise check the network between the broker and that controller."
-        ),
-        _ => "Check the network from the broker to the controllers, their host names, and the \
-              broker's credentials. Its log has the error."
-            .to_owned(),
-    };
+    if quorum.refused.contains(&node) {
+        return "The controller has refused this broker's process; another finding says why."
+            .to_owned();
+    }
+
+    // With a mistake in its list, the broker can go on fetching. A plain restart would then turn a
+    // fenced broker into one that exits.
+    if let Some(leader) = unlisted_leader(subject, id) {
+        return format!(
+            "Its {VOTERS} lacks the active controller, voter {leader}. Copy that config from a \
+             controller's server.properties, and only then restart the broker: with its present \
+             list, it cannot start. Its controlled shutdown waits for that controller, so the stop \
+             may need SIGKILL."
+        );
+    }
+
+    // Heartbeats go to the listed address only in a static quorum. Otherwise, a fetch shows that
+    // the list has done its job.
+    let last_fetch = quorum.last_fetch(node);
+    let is_fetching = last_fetch.is_some_and(|(_, age_ms)| age_ms <= STOP_EVIDENCE_MS);
+    let is_for_heartbeats = quorum.is_static() && line.starts_with(VOTERS);
+    if let Some(address) = leader_address(subject)
+        && (is_for_heartbeats || !is_fetching)
+        && !line.is_empty()
+        && !line.contains(&address)
+    {
+        return format!(
+            "Its server.properties has {line}, but the active controller is at {address}. If no \
+             address in that list leads to that controller, correct the list, and restart the \
+             broker. Otherwise read the broker's log, and check its network to that controller."
+        );
+    }
+
+    if is_fetching {
+        return "The broker fetches metadata, but its heartbeats fail. Unless it returns within \
+                seconds, read its log, and restart it."
+            .to_owned();
+    }
+    "Check the network from the broker to the controllers, their host names, and the broker's \
+     credentials. Its log has the error."
+        .to_owned()
+}
+
+/// The leader of the quorum, if the broker's list of voters lacks it.
+fn unlisted_leader(subject: &Subject<'_>, id: i32) -> Option<NodeId> {
+    let leader = subject.quorum().leader?;
+    let settings = subject.facts.brokers.get(&id)?.settings.value()?;
+    let missing = missing_voters(subject.quorum(), settings);
+    missing.contains(&leader).then_some(leader)
+}
+
+fn leader_address(subject: &Subject<'_>) -> Option<String> {
+    let leader = subject
+        .image()
+        .controllers()
+        .get(&subject.quorum().leader?)?;
+    let endpoint = leader.endpoints.first()?;
+    Some(Replica::address(&endpoint.host, endpoint.port))
+}
+
+pub(super) fn finding(subject: &Subject<'_>, id: i32) -> Option<Finding> {
+    let line = subject.facts.cut_off(subject.image(), id)?;
+    if subject.is_starting(id) {
+        return None;
+    }
+
+    let advice = advice(subject, id, line);
     let since = subject
         .timeline
         .broker_state(id)

@@ -29,3 +29,4 @@ pub mod table;
 pub(super) mod topics;
 pub(super) mod trouble;
 pub(super) mod upgrades;
+mod voter_lists;

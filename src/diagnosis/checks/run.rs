@@ -53,6 +53,7 @@ rules! {
     Outages Named |at, all| all.extend(super::outages::findings(at.subject));
     Responses Selects |at, all| all.extend(super::outages::unresponsive::findings(at.subject));
     Conflicts Selects |at, all| all.extend(super::conflicts::findings(at.subject));
+    VoterLists Selects |at, all| all.extend(super::voter_lists::finding(at.subject));
     Limits Selects |at, all| all.extend(super::limits::findings(at.subject));
     InForce Selects |at, all| all.extend(super::in_force::findings(at.subject));
     Listeners Selects |at, all| super::listeners::add_findings(at.subject, at.acceptance, all);

@@ -48,6 +48,7 @@ pub(crate) enum Rule {
     Outages,
     Responses,
     Conflicts,
+    VoterLists,
     Limits,
     InForce,
     Listeners,
@@ -258,6 +259,9 @@ checks! {
         /// Nodes differ in a config that must match, such as `min.insync.replicas`, or the cluster
         /// has ACLs and a controller has no authorizer.
         SettingDiffers "setting-differs" Agreement [Settings VoterSettings] +Restarts;
+        /// A broker's `controller.quorum.voters` lacks a voter of a static quorum, so the broker is
+        /// fenced when that voter leads.
+        VoterListIncomplete "voter-list-incomplete" VoterLists [Leader Settings] +Restarts;
         /// The topic for transactions or share groups does not exist, and its replication factor
         /// exceeds the number of brokers.
         InternalTopicImpossible "internal-topic-impossible" Limits [AllTopics Settings];

@@ -128,6 +128,7 @@ impl<'a> Quorum<'a> {
             .map(|own| (own.key.id, own.report.protections[..].into()));
         QuorumView {
             is_whole: leader.is_some(),
+            is_dynamic: self.is_dynamic(),
             notes: notes.unwrap_or_default(),
             refused: refusals.filter_map(Refusal::excluded_node).collect(),
             java_voters: self.java_voters(),

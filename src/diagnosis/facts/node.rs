@@ -51,6 +51,7 @@ pub fn quorum_view(status: &Status) -> QuorumView {
     QuorumView {
         // The brokers need a moment to find a new leader.
         is_whole: leader.is_some() && age_ms(status.leader_since, status.at) > BROKER_SILENT_MS,
+        is_dynamic: (!status.voters.is_empty()).then_some(status.kraft_version > 0),
         notes: status.notes.clone(),
 
         protections: status.protections.clone(),

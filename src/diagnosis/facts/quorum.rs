@@ -94,6 +94,8 @@ pub struct QuorumView {
     /// Set if it has reported on the replicas.
     pub leader: Option<NodeId>,
     pub voters: Vec<Member>,
+    /// Whether the metadata log has the voters (KIP-853); `None` if they are unknown.
+    pub is_dynamic: Option<bool>,
     /// Milliseconds since each observer fetched the metadata log.
     pub fetch_ages_ms: BTreeMap<NodeId, u64>,
     /// The offset of that fetch.
@@ -214,6 +216,11 @@ impl QuorumView {
 
     pub fn voter_ids(&self) -> impl Iterator<Item = NodeId> + Clone {
         self.voters.iter().map(|it| it.key.id)
+    }
+
+    /// Whether `controller.quorum.voters` defines the voters.
+    pub(crate) fn is_static(&self) -> bool {
+        self.is_dynamic == Some(false)
     }
 
     pub fn has_voter(&self, id: NodeId) -> bool {

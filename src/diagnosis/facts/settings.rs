@@ -1,12 +1,13 @@
 //! The settings of a node that checks compare. The metadata has only the dynamic ones.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_common::layers::{Layer, Layers, Place};
 use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
 use kraftd_core::controller::partitions::election::UNCLEAN;
 use kraftd_core::keys;
 use kraftd_core::records::readings::{Overridden, Setting, Settings};
+use kraftd_core::types::NodeId;
 
 pub const AUTHORIZER: &str = "authorizer.class.name";
 pub const TRANSACTION_LIMIT: &str = "transaction.max.timeout.ms";
@@ -24,10 +25,11 @@ const REPLICATION: [&str; 2] = [
     "security.inter.broker.protocol",
 ];
 /// The keys with which a broker finds the controllers.
-pub const CONTROLLERS: [&str; 2] = [
-    "controller.quorum.bootstrap.servers",
-    "controller.quorum.voters",
-];
+pub const CONTROLLERS: [&str; 2] = ["controller.quorum.bootstrap.servers", VOTERS];
+pub const VOTERS: &str = "controller.quorum.voters";
+/// Not a key of Kafka: the ids in [`VOTERS`]. With its host names, that list could be cut, and
+/// would then seem to lack a voter.
+const VOTER_IDS: &str = "controller.quorum.voters.ids";
 /// A node chooses its values, and they appear in reports.
 const VALUE_CHARS_MAX: usize = 500;
 const OVERRIDDEN_MAX: usize = 50;
@@ -108,10 +110,35 @@ pub fn of_broker(described: &Layers) -> Settings {
     });
     let lines = described.values().filter_map(|layers| overridden(layers));
     Settings {
-        values: values.collect(),
+        values: values.chain(voter_ids(described)).collect(),
         overridden: lines.take(OVERRIDDEN_MAX).collect(),
         ..Settings::default()
     }
+}
+
+/// `None` if the broker has no such list, or one that Kafka would not have accepted.
+fn voter_ids(described: &Layers) -> Option<Setting> {
+    let line = described.get(VOTERS)?.first()?;
+
+    let mut ids = BTreeSet::new();
+    for entry in line.value.split(',') {
+        let (id, _address) = entry.split_once('@')?;
+        ids.insert(id.trim().parse::<i32>().ok()?);
+    }
+
+    let value = Vec::from_iter(ids.iter().map(i32::to_string)).join(",");
+    (value.len() <= VALUE_CHARS_MAX).then(|| Setting {
+        key: VOTER_IDS.to_owned(),
+        value,
+        is_in_file: line.place == Place::File,
+        ..Setting::default()
+    })
+}
+
+/// The ids in a broker's `controller.quorum.voters`. Releases up to 0.7.0 do not report them.
+pub(crate) fn listed_voters(settings: &Settings) -> Option<BTreeSet<NodeId>> {
+    let ids = settings.get(VOTER_IDS)?.split(',');
+    ids.map(|id| id.parse().ok().map(NodeId)).collect()
 }
 
 pub fn replication_listener(settings: &Settings) -> Option<&str> {

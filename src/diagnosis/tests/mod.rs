@@ -22,6 +22,7 @@ mod sick;
 mod stop;
 mod strays;
 mod trouble;
+mod voter_lists;
 
 use kraftd_core::controller::configs::min_isr::{Defaults, KEY as MIN_ISR};
 use kraftd_core::controller::partitions::election::UNCLEAN;

@@ -1,0 +1,61 @@
+//! Brokers whose `controller.quorum.voters` lacks a voter of a static quorum.
+//!
+//! Such a broker follows any leader's log, because a Fetch response has the leader's address. But
+//! it looks up the address for its heartbeats in its own list, and never in
+//! `controller.quorum.bootstrap.servers`. So it works until the missing voter leads. In a dynamic
+//! quorum, the voters in the metadata log replace the list.
+
+use std::collections::BTreeSet;
+
+use kraftd_core::records::readings::Settings;
+use kraftd_core::types::NodeId;
+use kraftd_core::types::format::{form, list};
+
+use super::table::Check;
+use crate::facts::quorum::QuorumView;
+use crate::facts::settings::{VOTERS, listed_voters};
+use crate::facts::subject::{Subject, brokers_have};
+use crate::finding::Finding;
+
+/// The voters to which a broker with these settings cannot send heartbeats.
+pub(super) fn missing_voters(quorum: &QuorumView, settings: &Settings) -> Vec<NodeId> {
+    match listed_voters(settings) {
+        Some(listed) if quorum.is_static() => {
+            let voters = quorum.voter_ids();
+            voters.filter(|id| !listed.contains(id)).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// The advice for the active brokers. `cut_off` reports those that are fenced already.
+pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
+    let mut brokers = Vec::new();
+    let mut voters = BTreeSet::new();
+    for (id, settings) in subject.facts.broker_settings(subject.image()) {
+        let missing = missing_voters(subject.quorum(), settings);
+        if !missing.is_empty() && subject.concerns(&[id]) {
+            brokers.push(id);
+            voters.extend(missing);
+        }
+    }
+    if brokers.is_empty() {
+        return None;
+    }
+
+    let text = format!(
+        "{} an incomplete {VOTERS}, without {} {}. A broker is fenced, and cannot start, while a \
+         voter that it does not list leads the quorum.",
+        brokers_have(&brokers),
+        form(voters.len(), "voter", "voters"),
+        list(&voters)
+    );
+    let advice = format!(
+        "Copy {VOTERS} from a controller's server.properties to these brokers, and restart them \
+         one at a time. Do that before you restart a controller."
+    );
+    Some(Finding {
+        brokers,
+        ..Finding::advice(Check::VoterListIncomplete, text, &advice)
+    })
+}

@@ -1,0 +1,112 @@
+//! A broker's list of voters against the quorum's. `compat/commands/voter_lists.rs` has real
+//! brokers.
+
+use kraftd_common::layers::{Layer, Place};
+
+use super::*;
+use crate::facts::broker::BrokerFacts;
+use crate::facts::report;
+use crate::facts::settings::{self, CONTROLLERS, VOTERS};
+
+const CHECK: &str = "voter-list-incomplete";
+const SERVERS: &str = CONTROLLERS[0];
+const SHORT: &str = "11@c11:9093,12@c12:9093";
+const WHOLE: &str = "13@c13:9093, 11@c11:9093,12@c12:9093";
+
+/// The static voters 11 to 13, and two brokers. Broker 1 fetches, and has these lines in its file.
+fn cluster(leader: i32, lines: &[(&str, &str)]) -> Cluster {
+    let mut cluster = Cluster::new("--");
+    let voters = [11, 12, 13].map(|id| member(id, 0)).to_vec();
+    let observers = [member(1, 0)].into_iter();
+    cluster.facts.quorum = QuorumView::new(Some(NodeId(leader)), voters, observers);
+    cluster.facts.quorum.is_dynamic = Some(false);
+
+    let layers = lines.iter().map(|&(key, value)| {
+        let layer = Layer {
+            key: key.to_owned(),
+            value: value.to_owned(),
+            place: Place::File,
+        };
+        (key.to_owned(), vec![layer])
+    });
+    let known = Fact::Known(settings::of_broker(&layers.collect()));
+    cluster.facts.brokers = [(1, BrokerFacts::with_settings(known))].into();
+    cluster
+}
+
+/// The advice after the broker was fenced, while it runs with this line.
+fn advice_when_fenced(mut cluster: Cluster, line: &str) -> String {
+    let endpoint = Endpoint {
+        name: "CONTROLLER".into(),
+        host: "c13".into(),
+        port: 9093,
+        ..Default::default()
+    };
+    cluster.add(RegisterControllerRecord {
+        controller_id: 13,
+        end_points: vec![endpoint],
+        ..Default::default()
+    });
+    cluster.change_broker(1, 1, 0);
+    cluster.facts.brokers.get_mut(&1).unwrap().cut_off = Some(line.to_owned());
+
+    assert!(!cluster.checks().contains(&CHECK));
+    cluster.finding("broker-cut-off").advice
+}
+
+#[test]
+fn only_a_missing_voter_of_a_static_quorum_gets_advice() {
+    let host = "h".repeat(250);
+    let long = format!("11@{host}:1,12@{host}:2,13@{host}:3");
+    let longer = format!("{WHOLE},14@retired:9093");
+    let cases: [(&[(&str, &str)], bool); 8] = [
+        (&[(VOTERS, SHORT)], true),
+        (&[(VOTERS, SHORT), (SERVERS, "c13:9093")], true),
+        (&[(VOTERS, WHOLE)], false),
+        (&[(VOTERS, WHOLE), (SERVERS, "c11:9093")], false),
+        (&[(VOTERS, &long)], false),
+        (&[(VOTERS, &longer)], false),
+        (&[(VOTERS, ""), (SERVERS, "c11:9093")], false),
+        (&[], false),
+    ];
+    for (lines, is_reported) in cases {
+        let mut cluster = cluster(11, lines);
+        assert_eq!(cluster.checks().contains(&CHECK), is_reported, "{lines:?}");
+        assert_eq!(cluster.verdict(Scope::Cluster).severity, Severity::Healthy);
+
+        for is_dynamic in [Some(true), None] {
+            cluster.facts.quorum.is_dynamic = is_dynamic;
+            assert!(!cluster.checks().contains(&CHECK), "{lines:?}");
+        }
+    }
+}
+
+#[test]
+fn advice_names_the_broker_and_the_voter_also_from_a_report() {
+    let mut cluster = cluster(11, &[(VOTERS, SHORT)]);
+    cluster.facts.brokers.get_mut(&1).unwrap().watched_ms = 1;
+    let bytes = report::encode(&cluster.facts.brokers, 90, None);
+    cluster.facts.brokers = report::decode(&bytes, [1].into_iter());
+
+    let found = cluster.finding(CHECK);
+    assert_eq!(found.brokers, [1]);
+    assert!(found.text.contains("without voter 13."), "{}", found.text);
+}
+
+#[test]
+fn fenced_broker_that_fetches_is_told_to_restart_only_if_its_list_is_right() {
+    let advice = |leader, list: &str| {
+        let cluster = cluster(leader, &[(VOTERS, list)]);
+        advice_when_fenced(cluster, &format!("{VOTERS}={list}"))
+    };
+    let moved = format!("{SHORT},13@old:9093");
+    assert!(advice(13, SHORT).contains("lacks the active controller, voter 13"));
+    assert!(advice(13, &moved).contains("the active controller is at c13:9093"));
+    assert!(advice(13, WHOLE).contains("its heartbeats fail"));
+    assert!(advice(11, SHORT).contains("its heartbeats fail"));
+
+    let mut dynamic = cluster(13, &[(VOTERS, SHORT)]);
+    dynamic.facts.quorum.is_dynamic = Some(true);
+    let advice = advice_when_fenced(dynamic, &format!("{VOTERS}={SHORT}"));
+    assert!(advice.contains("its heartbeats fail"), "{advice}");
+}
