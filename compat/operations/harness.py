@@ -24,6 +24,7 @@ SCRIPTS = {
     "kafka-acls.sh": f"{MOVED}.AclCommand",
     "kafka-configs.sh": f"{MOVED}.ConfigCommand",
     "kafka-cluster.sh": "org.apache.kafka.tools.ClusterTool",
+    "kafka-consumer-groups.sh": "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
     "kafka-features.sh": "org.apache.kafka.tools.FeatureCommand",
     "kafka-metadata-quorum.sh": "org.apache.kafka.tools.MetadataQuorumCommand",
     "kafka-reassign-partitions.sh": "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",

@@ -8,6 +8,7 @@ import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timezone
 from pathlib import Path
 from signal import SIGKILL, SIGTERM
 from urllib.request import urlopen
@@ -645,6 +646,49 @@ def outage():
     assert client("consume t") == "[kept]"
 
 
+def lost_offsets():
+    """The only replica with a group's offsets is lost, and the group is reset to a time."""
+    controller, topic = Node(1), "__consumer_offsets"
+    controller.configure([controller]).format("--standalone").start()
+    more = {**broker_defaults(2), "offsets.topic.num.partitions": 1}
+    dead, stale = nodes = [Node(id, "broker").configure([controller], more=more).format() for id in [7, 8]]
+    status = f"kraftd status --bootstrap-controller {controller.address}"
+    for node in nodes:
+        node.start()
+    until("two brokers", lambda: ", 2 brokers" in sh(status, None))
+    create = f"kafka-topics.sh --bootstrap-server {stale.broker} --create"
+    sh(f"{create} --topic t --replica-assignment 8")
+    sh(f"{create} --topic {topic} --replica-assignment 7:8 --config cleanup.policy=compact")
+
+    client = Client(f"{dead.broker},{stale.broker}")
+    client("produce t processed"), client("commit t 0")
+    moment = datetime.now(timezone.utc).strftime("%Y-%m-%dT%H:%M:%S.%f")[:-3]
+    client("produce t backlog")
+    stop(stale.process)
+    client("commit t 2")
+    dead.destroy()
+    until("the outage", lambda: f"1 partition of {topic}" in sh(status, None))
+    stale.start()
+
+    section = "emergencies.md#lost-offsets"
+    until("a candidate", lambda: "elect broker 8" in sh(status.replace("status", "elect"), None))
+    assert section in controller.step("Offline partitions", code=2, TOPIC=topic)
+    assert section.encode() in urlopen(f"http://{controller.http}/").read()
+    assert section in controller.step("Offline partitions", 1, code=2)
+    controller.step("Offline partitions", 2)
+    findings = json.loads(sh(f"{status} --json", None))["findings"]
+    assert any(section in it["advice"] for it in findings if it["severity"] == "advice"), findings
+
+    assert client("committed t") == "0"
+    controller.step("Lost offsets", BROKER=stale.broker, GROUP="group", TOPIC="t", TIME=moment)
+    assert client("committed t") == "1"
+
+    # Kafka knows nothing of a group whose records are all lost.
+    controller.step("Lost offsets", BROKER=stale.broker, GROUP="forgotten", TOPIC="t", TIME=moment)
+    described = sh(f"kafka-consumer-groups.sh --bootstrap-server {stale.broker} --describe --group forgotten")
+    assert re.search(r"forgotten +t +0 +1 ", described), described
+
+
 def brokers():
     controller = Node(1)
     controller.configure([controller]).format("--standalone").start()
@@ -716,6 +760,6 @@ def maintenance():
 
 
 kraftd = Path(os.environ.get("KRAFTD", TARGET / "debug/kraftd")).resolve()
-run(kraftd, maintenance, incidents, outage, brokers, static_disaster, dynamic_disaster, migration,
-    short_stop, short_stop_dynamic, short_stop_single, secured_switch, open_switch, strays, growth)
+run(kraftd, maintenance, incidents, outage, lost_offsets, brokers, static_disaster, dynamic_disaster,
+    migration, short_stop, short_stop_dynamic, short_stop_single, secured_switch, open_switch, strays, growth)
 assert sys.argv[1:] or executed == set(BLOCKS), f"not executed: {set(BLOCKS) - executed}"

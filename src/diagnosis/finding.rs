@@ -74,10 +74,24 @@ pub struct Finding {
 pub struct Effect {
     pub condition: Condition,
     pub partitions: Listed,
-    /// Ends with examples of the partitions.
+    /// Has examples of the partitions, and names the applications that fail.
     pub text: String,
-    /// The start of `text`, such as `2 partitions are offline`.
+    /// `text` without the examples and the last period, such as `2 partitions are offline`.
     pub count_text: String,
+}
+
+impl Effect {
+    /// Adds to both texts which applications fail because of these partitions.
+    #[must_use]
+    pub(crate) fn with_applications(mut self) -> Self {
+        for (topic, partitions) in self.partitions.coordinator_topics() {
+            if let Some(sentence) = topic.effect(self.condition, partitions) {
+                self.text += &format!(" {sentence}.");
+                self.count_text += &format!(". {sentence}");
+            }
+        }
+        self
+    }
 }
 
 impl Finding {

@@ -21,6 +21,7 @@
 
 pub mod acceptance;
 pub mod access;
+mod applications;
 pub mod checks;
 mod coverage;
 mod diagnosis;

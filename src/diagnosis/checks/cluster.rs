@@ -11,6 +11,7 @@ use kraftd_core::types::{PartitionId, quote};
 
 use super::elections::{self, LOSS_MS};
 use super::table::Check;
+use crate::applications;
 use crate::facts::counts::Load;
 use crate::facts::layout::INTERNAL;
 use crate::facts::needs::Need;
@@ -289,7 +290,9 @@ fn deleted_internal_topics(subject: &Subject<'_>) -> impl Iterator<Item = Findin
             )
         };
         let advice = format!(
-            "`kraftd history --topic {name}` shows what happened. Tell the owners of the clients."
+            "`kraftd history --topic {name}` shows what happened. Tell the owners of the \
+             clients.{}",
+            applications::after_loss([name].into_iter())
         );
         Some(Finding {
             since: Some(since),

@@ -6,7 +6,7 @@ use kraftd_core::records::comparison::Doubt;
 use kraftd_core::types::format::{age_ms, clock, count, examples, form};
 use kraftd_core::types::{NodeId, NoteKind, PartitionId};
 
-use super::elections::{LOSS_MS, recent, with_topics};
+use super::elections::{LOSS_MS, effect_on_applications, recent, with_topics};
 use super::table::Check;
 use crate::facts::layout::TRANSACTIONS;
 use crate::facts::listed::PartitionName;
@@ -100,12 +100,16 @@ fn ended(subject: &Subject<'_>, doubt: Option<Doubt>) -> Option<Finding> {
              messages that the leader lacks. Tell the owners of the topics."
         }
     };
-    let advice = format!(
+    let mut advice = format!(
         "In the latest election, for {topic}-{} at {}, {last}. {meaning} `kraftd history --topic \
          {topic}` lists the elections.",
         last.partition,
         clock(newest.time, subject.now)
     );
+    if doubt.is_some() {
+        advice += &effect_on_applications(&found);
+    }
+
     let finding = Finding {
         partitions,
         ..Finding::advice(check, text, &advice)

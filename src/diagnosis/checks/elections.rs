@@ -10,6 +10,7 @@ use kraftd_core::types::proof::Proof;
 use kraftd_core::types::{PartitionId, Timestamp, Uuid};
 
 use super::table::Check;
+use crate::applications;
 use crate::facts::directories::{DirectoryChange, DirectoryLoss};
 use crate::facts::since::Since;
 use crate::facts::subject::Subject;
@@ -58,6 +59,11 @@ pub(super) fn with_topics<T>(
     }
 }
 
+/// What a loss in these elections means for applications, as further sentences.
+pub(super) fn effect_on_applications<T>(found: &[Last<'_, T>]) -> String {
+    applications::after_loss(found.iter().map(|last| last.topic.name()))
+}
+
 pub(super) fn unclean(subject: &Subject<'_>) -> Option<Finding> {
     let found = recent(subject, &subject.timeline.unclean);
     let last = found.first()?;
@@ -76,7 +82,8 @@ pub(super) fn unclean(subject: &Subject<'_>) -> Option<Finding> {
     );
     let advice = format!(
         "`kraftd history --topic {topic}` lists the elections. Re-electing the last in-sync \
-         replica after its crash also counts as unclean. Tell the owners of the topics."
+         replica after its crash also counts as unclean. Tell the owners of the topics.{}",
+        effect_on_applications(&found)
     );
     let finding = Finding {
         ends_with_since,
@@ -118,7 +125,8 @@ pub(super) fn emptied(subject: &Subject<'_>) -> Option<Finding> {
     );
     let advice = format!(
         "`kraftd history --topic {topic}` lists the partitions. If their offsets begin at 0 again, \
-         keep the old volume, which has the only copy, and tell the owners of the topics."
+         keep the old volume, which has the only copy, and tell the owners of the topics.{}",
+        effect_on_applications(&found)
     );
     let finding = Finding::advice(Check::PartitionEmptied, text, &advice);
     Some(with_topics(subject, &found, finding))
@@ -147,10 +155,12 @@ pub(super) fn rescued(subject: &Subject<'_>) -> Option<Finding> {
         }
         false => "",
     };
+    let unclean = found.iter().filter(|one| one.election.is_unclean);
+    let applications = applications::after_loss(unclean.map(|one| one.topic.name()));
     let advice = format!(
         "`kraftd history --topic {topic}` lists the elections. Kafka would have elected broker {}, \
          whose log {cause}. kraftd cannot keep a message that none of the responding replicas \
-         had.{consequence}",
+         had.{consequence}{applications}",
         rescue.choice.broker
     );
     let finding = Finding::advice(Check::RecentRescue, text, &advice);

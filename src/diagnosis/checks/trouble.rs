@@ -348,12 +348,18 @@ fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
         };
 
         finding.severity = finding.severity.min(Severity::of(condition));
-        finding.effects.push(Effect {
+        let effect = Effect {
             condition,
             partitions: listed.clone(),
             text: format!("{count_text}: {}{detail}.", listed.examples()),
             count_text,
-        });
+        };
+        finding.effects.push(effect.with_applications());
+    }
+
+    // The advice for an offline partition can end in an election, so its price comes first.
+    for (topic, _) in lists[Condition::Offline as usize].coordinator_topics() {
+        finding.advice += &format!(" {}", topic.election_risk());
     }
 
     let names = lists.iter().flat_map(Listed::topics);

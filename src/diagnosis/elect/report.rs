@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use super::case::{Case, Obstacle, Outcome, Replica};
 use super::steps::Restored;
+use crate::applications::CoordinatorTopic;
 use crate::json_stream::Json;
 
 pub struct Report {
@@ -234,6 +235,10 @@ impl Case {
         self.choice.is_some_and(|id| self.log_of(id).is_none())
     }
 
+    fn coordinator_topic(&self) -> Option<CoordinatorTopic> {
+        CoordinatorTopic::named(&self.partition.topic)
+    }
+
     fn headline(&self) -> String {
         let mut parts = vec![match (&self.outcome, self.choice) {
             (Outcome::Led(id) | Outcome::Worse(id), _) => format!("broker {id} leads"),
@@ -347,6 +352,10 @@ impl Case {
         let costs = self.costs();
         let mut hints = self.hints(&costs);
         hints.extend(self.guards.iter().map(|guard| guard.sentence()));
+        hints.extend(
+            self.coordinator_topic()
+                .map(CoordinatorTopic::election_risk),
+        );
         json!({
             "partition": self.partition.to_string(),
             "replicas": Value::from_iter(replicas),
@@ -431,6 +440,7 @@ impl Report {
             Some(format!("{}: {problem}", examples(&names, names.len())))
         }));
         lines.extend(self.guard_lines());
+        lines.extend(self.application_lines());
         lines.extend(self.list_lines());
         lines
     }
@@ -447,6 +457,22 @@ impl Report {
         let lines = partitions.into_iter().map(|(guard, names)| {
             let names = examples(&names, names.len());
             format!("Warning for {names}: {}", guard.sentence())
+        });
+        lines.collect()
+    }
+
+    /// A warning for each topic of the coordinators, also if none of its partitions is listed.
+    fn application_lines(&self) -> Vec<String> {
+        let mut partitions = BTreeMap::<_, Vec<_>>::new();
+        for case in &self.cases {
+            if let Some(topic) = case.coordinator_topic() {
+                partitions.entry(topic).or_default().push(&case.partition);
+            }
+        }
+
+        let lines = partitions.into_iter().map(|(topic, names)| {
+            let names = examples(&names, names.len());
+            format!("Warning for {names}: {}", topic.election_risk())
         });
         lines.collect()
     }

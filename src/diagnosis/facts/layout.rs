@@ -12,7 +12,9 @@ use kraftd_core::keys::{self, TOPIC};
 use smallvec::SmallVec;
 
 /// All consumer groups or transactions depend on these.
-pub(crate) const INTERNAL: [&str; 2] = ["__consumer_offsets", TRANSACTIONS];
+pub(crate) const INTERNAL: [&str; 2] = [OFFSETS, TRANSACTIONS];
+pub(crate) const OFFSETS: &str = "__consumer_offsets";
+pub(crate) const SHARE_STATE: &str = "__share_group_state";
 pub(crate) const TRANSACTIONS: &str = "__transaction_state";
 pub(crate) const CLEANUP: &str = "cleanup.policy";
 

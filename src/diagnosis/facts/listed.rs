@@ -9,6 +9,7 @@ use kraftd_core::types::PartitionId;
 use kraftd_core::types::format::{EXAMPLES_MAX, examples};
 use smallvec::SmallVec;
 
+use crate::applications::CoordinatorTopic;
 use crate::json_stream::Json;
 
 /// The length of lists, unless all entries are requested.
@@ -50,6 +51,8 @@ struct TopicKey {
 pub struct Listed {
     pub count: usize,
     is_cut: bool,
+    /// Internal topics are the first to be cut from the list, so they have their own counts.
+    of_coordinators: [usize; CoordinatorTopic::ALL.len()],
     indexes: Arc<BTreeMap<TopicKey, SmallVec<[i32; 4]>>>,
 }
 
@@ -60,6 +63,10 @@ impl Listed {
         self.count += 1;
         self.is_cut = self.count > limit;
         let (name, index) = (found.topic.name(), found.index.0);
+        if let Some(topic) = CoordinatorTopic::named(name) {
+            self.of_coordinators[topic as usize] += 1;
+        }
+
         let is_left_out = self.is_cut
             && self.indexes.last_key_value().is_none_or(|(last, indexes)| {
                 (last.is_internal, &*last.name, indexes.last())
@@ -111,6 +118,14 @@ impl Listed {
 
     pub(crate) fn topics(&self) -> impl ExactSizeIterator<Item = &Arc<str>> {
         self.indexes.keys().map(|topic| &topic.name)
+    }
+
+    /// The coordinators' topics with their numbers of partitions, listed or not.
+    pub(crate) fn coordinator_topics(
+        &self,
+    ) -> impl Iterator<Item = (CoordinatorTopic, usize)> + use<> {
+        let counts = CoordinatorTopic::ALL.into_iter().zip(self.of_coordinators);
+        counts.filter(|(_, partitions)| *partitions > 0)
     }
 
     pub(crate) const fn is_cut(&self) -> bool {

@@ -1,6 +1,7 @@
 //! The findings for given records. `compat/drills/status.rs` compares with real brokers.
 
 mod advice;
+mod applications;
 mod causes;
 mod clients;
 mod comparisons;
