@@ -3,7 +3,6 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::Context as _;
 use clap::{ArgGroup, Args};
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::types::format::list;
@@ -17,9 +16,10 @@ use kraftd_shell::server::brokers::closed_brokers;
 use serde_json::json;
 
 use super::addresses::SourceArgs;
-use super::collect::{Collector, Extent, Wanted, denial, findings_of_quorum, now, sleep};
+use super::collect::{Collector, Extent, Wanted, denial, findings_of_quorum, now};
 use super::report;
 use super::terminal::Text;
+use super::wait::{self, TimeLimit, Wait};
 use crate::observer::metadata::observation::Observation;
 
 /// The keys of `--json`, for `kraftd help json`.
@@ -38,8 +38,6 @@ kraftd can-stop --json: the document of /api/v1/can-stop
 
 /// `--wait` ends once all awaited followers have been stuck for so long.
 const STUCK_WAIT: Duration = Duration::from_secs(60);
-/// The shortest pause between two attempts of `--wait`.
-const PAUSE: Duration = Duration::from_secs(1);
 
 /// Arguments of `can-stop`.
 #[derive(Debug, Args)]
@@ -56,8 +54,8 @@ pub(super) struct CanStopArgs {
     /// Retry until the answer is yes, for at most this time (such as 30m). Stop if waiting cannot
     /// help.
     #[arg(long, value_name = "TIME", conflicts_with = "source")]
-    #[arg(value_parser = parse_time)]
-    wait: Option<Option<Duration>>,
+    #[arg(value_parser = TimeLimit::parse)]
+    wait: Option<Option<TimeLimit>>,
     /// Check whether the nodes can be removed permanently.
     #[arg(long)]
     remove: bool,
@@ -80,12 +78,6 @@ pub(super) struct CanStopArgs {
     /// Print one JSON document.
     #[arg(long)]
     json: bool,
-}
-
-fn parse_time(text: &str) -> anyhow::Result<Duration> {
-    let signed = text.parse::<jiff::SignedDuration>().ok();
-    let time = signed.and_then(|signed| Duration::try_from(signed).ok());
-    time.context("write a duration with its unit, as in 90s, 30m or 2h")
 }
 
 pub(super) fn run(args: &CanStopArgs) -> anyhow::Result<ExitCode> {
@@ -145,11 +137,7 @@ fn without_forecast(seen: &Observation) -> Option<Answer> {
                 .chain(denied());
             let mut lines = of_quorum.unwrap_or_else(|| lines.collect());
             lines.extend(source.broker_failure.iter().map(|why| format!("{why}.")));
-            let is_final = source.obstacle.as_ref().is_some_and(|why| {
-                matches!(why.kind, FailureKind::TooNew | FailureKind::Denied)
-                    || (why.kind == FailureKind::Rejected && facts.controllers().hides_cluster_id())
-            });
-            Some(unknown(is_final && source.broker_failure.is_none(), lines))
+            Some(unknown(wait::is_metadata_barred(facts), lines))
         }
     }
 }
@@ -217,33 +205,28 @@ fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, F
 }
 
 fn print_answer(args: &CanStopArgs, mut collector: Collector<'_>) -> anyhow::Result<ExitCode> {
-    let (start, mut printed) = (now(), Vec::new());
-    let limit = args
-        .wait
-        .map_or(Duration::ZERO, |it| it.unwrap_or(Duration::MAX));
+    let mut wait = Wait::begin(args.wait);
+    let mut has_waited = false;
     let mut stuck_since = None;
     let answer = loop {
         let attempt = now();
         let answer = answer(args, &mut collector)?;
         stuck_since = answer.is_stuck.then(|| stuck_since.unwrap_or(attempt));
         let is_in_vain = stuck_since.is_some_and(|since| since.elapsed() > STUCK_WAIT);
+
         // The broker of --bootstrap-server may be the one that the command has waited for.
-        let has_waited = !printed.is_empty();
         if answer.is_final && has_waited && collector.remote.forget_broker_failure() {
-            printed.clear();
+            has_waited = false;
             continue;
         }
-        let left = limit.saturating_sub(start.elapsed());
-        if answer.reply == Reply::Yes || answer.is_final || is_in_vain || left.is_zero() {
+        if answer.reply == Reply::Yes || answer.is_final || is_in_vain || wait.is_over() {
             break answer;
         }
-        if answer.lines != printed {
-            report::note(&format!("waiting: {}", answer.lines.join(" ")));
-            printed = answer.lines;
-        }
-        // Each attempt copies the metadata, so a large cluster is asked less often.
-        sleep(PAUSE.max(2 * attempt.elapsed()).min(left));
+
+        wait.pause(answer.lines.join(" "));
+        has_waited = true;
     };
+
     let text = match args.json {
         true => answer.json().line(),
         false => {

@@ -51,6 +51,7 @@ mod terminal;
 mod usage;
 mod variables;
 mod verified;
+mod wait;
 
 use std::env;
 use std::path::PathBuf;

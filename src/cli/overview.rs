@@ -16,7 +16,7 @@ can-stop --bootstrap-controller ctl-1:9093 --node 2 --wait 30m
 plan --bootstrap-controller ctl-1:9093 --drain 4 --rollback back.json
 rehearse /var/lib/kafka --config controller.properties
 quorum --bootstrap-controller ctl-1:9093 --watch
-protections --bootstrap-controller ctl-1:9093
+protections --bootstrap-controller ctl-1:9093 --wait 3m
 health --http 127.0.0.1:9404
 profile save prod --bootstrap-server kafka-1:9092 --command-config admin.properties
 Run:

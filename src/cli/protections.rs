@@ -15,7 +15,8 @@ use kraftd_shell::storage::listing::PARTITION_DIR;
 use super::addresses::FetchArgs;
 use super::remote::{self, Remote};
 use super::terminal::Text;
-use super::{collect, configuration, network, path, report};
+use super::wait::{self, Outcome, TimeLimit};
+use super::{collect, configuration, network, path};
 use crate::runtime;
 
 /// The keys of `--json`, for `kraftd help json`.
@@ -38,15 +39,24 @@ pub(super) struct ProtectionsArgs {
     file: Option<PathBuf>,
     #[command(flatten)]
     fetch: FetchArgs,
+    /// Retry until no expected protection is off or unknown, for at most this time (such as 5m).
+    /// Stop if waiting cannot help.
+    #[arg(long, value_name = "TIME", value_parser = TimeLimit::parse)]
+    wait: Option<Option<TimeLimit>>,
     /// Print one JSON document.
     #[arg(long)]
     json: bool,
 }
 
 pub(super) fn run(args: &ProtectionsArgs) -> anyhow::Result<ExitCode> {
+    let remote = || Remote::new(&args.fetch);
+    wait::until_success(args.wait, remote, |remote| attempt(args, remote))
+}
+
+fn attempt(args: &ProtectionsArgs, remote: &Remote) -> anyhow::Result<Outcome> {
     let table = match &args.file {
-        Some(file) => of_file(file, &args.fetch)?,
-        None => of_cluster(&args.fetch)?,
+        Some(file) => of_file(file, &args.fetch, remote)?,
+        None => of_cluster(remote)?,
     };
     let text = if args.json {
         format!("{}\n", table.json())
@@ -58,22 +68,38 @@ pub(super) fn run(args: &ProtectionsArgs) -> anyhow::Result<ExitCode> {
         Force::Off => 2,
         Force::Unknown => 3,
     };
-    Ok(report::print_found(ExitCode::from(code), text.as_bytes()))
+
+    let gaps = table.gaps().into_iter();
+    let reasons = gaps.map(|gap| format!("{}: {}.", gap.headline(), gap.example.reason));
+    Ok(Outcome {
+        code,
+        output: text.into_bytes(),
+        reason: Vec::from_iter(reasons).join(" "),
+        // A restart of a voter or a new ACL can turn any protection on.
+        is_final: false,
+    })
 }
 
-fn of_cluster(fetch: &FetchArgs) -> anyhow::Result<Table> {
-    let facts = Remote::new(fetch).controller_facts()?;
+fn of_cluster(remote: &Remote) -> anyhow::Result<Table> {
+    let facts = remote.controller_facts()?;
     if facts.quorum.voters.is_empty() {
         let why = collect::findings_of_quorum(&facts)
             .into_iter()
             .map(|found| format!(" {} {}", found.text, found.advice));
         let text = format!("the voters are unknown.{}", String::from_iter(why));
-        return Err(FailureKind::Unreachable.with(text).into());
+        let is_denied =
+            wait::is_client_rejected(&facts.answers) || collect::denial(&facts).is_some();
+        let kind = if is_denied {
+            FailureKind::Denied
+        } else {
+            FailureKind::Unreachable
+        };
+        return Err(kind.with(text).into());
     }
     Ok(Table::of(&facts.quorum))
 }
 
-fn of_file(file: &Path, fetch: &FetchArgs) -> anyhow::Result<Table> {
+fn of_file(file: &Path, fetch: &FetchArgs, remote: &Remote) -> anyhow::Result<Table> {
     let (loaded, logins) = configuration::load(file, &[]).map_err(|findings| {
         let refusals = findings.into_iter().filter(Finding::refuses);
         let lines = String::from_iter(refusals.map(|found| format!("\n  {found}")));
@@ -89,7 +115,7 @@ fn of_file(file: &Path, fetch: &FetchArgs) -> anyhow::Result<Table> {
             dir.display()
         );
     }
-    let past = remote::load(&Remote::new(fetch).open(Some(dir), false)?, false)?.known()?;
+    let past = remote::load(&remote.open(Some(dir), false)?, false)?.known()?;
     let cluster_id = past
         .cluster
         .as_deref()

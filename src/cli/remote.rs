@@ -168,8 +168,13 @@ impl Remote {
 
     /// Whether a broker may answer later, and nothing works until then.
     pub(super) fn awaits_broker(&self) -> bool {
+        self.brokers().is_err() && self.lacks_only_entrance()
+    }
+
+    /// Whether `--bootstrap-server` is the only way into the cluster, and has not responded.
+    pub(super) fn lacks_only_entrance(&self) -> bool {
         let is_silent = |why: &Failure| why.kind == FailureKind::Unreachable;
-        self.brokers().is_err() && self.broker_failure().is_some_and(is_silent)
+        self.args.bootstrap_controller.is_none() && self.broker_failure().is_some_and(is_silent)
     }
 
     /// Lets [`Self::brokers`] try again. Returns false if it has not failed.

@@ -2,8 +2,10 @@
 //!
 //! [`exit`] is the one place where an error becomes its message and its exit code.
 
+use std::collections::BTreeSet;
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use anstream::AutoStream;
 use anyhow::anyhow;
@@ -19,6 +21,9 @@ use crate::runtime::stderr;
 
 const TITLE: &str = "kraftd:";
 
+/// The notes so far, if each may appear only once.
+static PRINTED_NOTES: OnceLock<Mutex<BTreeSet<String>>> = OnceLock::new();
+
 /// An error of a command of `kafka-storage.sh`. It is printed without the prefix `kraftd:`, because
 /// scripts compare it with Kafka's.
 #[derive(Debug, thiserror::Error)]
@@ -33,6 +38,22 @@ fn plain(text: &str) -> String {
 
 /// Prints a note of kraftd to stderr.
 pub(super) fn note(text: &str) {
+    if let Some(printed) = PRINTED_NOTES.get() {
+        let mut printed = printed.lock().unwrap_or_else(PoisonError::into_inner);
+        if !printed.insert(text.to_owned()) {
+            return;
+        }
+    }
+    progress(text);
+}
+
+/// From now on, [`note`] prints each text only once.
+pub(super) fn suppress_repeated_notes() {
+    PRINTED_NOTES.get_or_init(Mutex::default);
+}
+
+/// Prints a note about a state that can return, so it is never suppressed.
+pub(super) fn progress(text: &str) {
     say(text, |out, first| {
         out.titled(Severity::Advice, TITLE, first)
     });
@@ -156,7 +177,7 @@ fn exit_code(error: &anyhow::Error) -> ExitCode {
 }
 
 /// The kind of the outermost [`Failure`]. Any other error is one of the arguments or the machine.
-fn kind_of(error: &anyhow::Error) -> FailureKind {
+pub(super) fn kind_of(error: &anyhow::Error) -> FailureKind {
     let failure = error
         .chain()
         .find_map(|cause| cause.downcast_ref::<Failure>());

@@ -4,12 +4,13 @@ use std::process::ExitCode;
 
 use clap::Args;
 use kraftd_common::FailureKind;
-use kraftd_diagnosis::{Scope, Severity, Subject, diagnose};
+use kraftd_diagnosis::{Check, Scope, Severity, Subject, diagnose};
 
 use super::addresses::SourceArgs;
 use super::collect::{Collector, Extent, Wanted};
 use super::ignore::IgnoreArgs;
 use super::terminal::Text;
+use super::wait::{self, Outcome, TimeLimit};
 use super::{report, status_text};
 use crate::observer::metadata::client_changes::RecentChanges;
 
@@ -66,6 +67,10 @@ pub(super) struct StatusArgs {
     /// The brokers' static min.insync.replicas, if the cluster has no dynamic default.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     min_isr: Option<u16>,
+    /// Retry until the verdict is Healthy, for at most this time (such as 5m). Stop if waiting
+    /// cannot help.
+    #[arg(long, value_name = "TIME", value_parser = TimeLimit::parse, conflicts_with = "source")]
+    wait: Option<Option<TimeLimit>>,
     /// Print one JSON document.
     #[arg(long)]
     json: bool,
@@ -86,6 +91,14 @@ pub(super) fn run(args: &StatusArgs) -> anyhow::Result<ExitCode> {
         proof: false,
         min_isr: args.min_isr,
     };
+    let collector = || Collector::new(&args.source, wanted);
+    wait::until_success(args.wait, collector, |collector| attempt(args, collector))
+}
+
+fn attempt(args: &StatusArgs, collector: &mut Collector<'_>) -> anyhow::Result<Outcome> {
+    // A mistake in the flags must show at once, also if the cluster does not respond yet.
+    let acceptance = args.ignore.acceptance()?;
+
     let extent = Extent {
         new_stalls: false,
         log_ends: true,
@@ -94,7 +107,6 @@ pub(super) fn run(args: &StatusArgs) -> anyhow::Result<ExitCode> {
         entrances: true,
         topic: args.topic.as_deref(),
     };
-    let mut collector = Collector::new(&args.source, wanted);
     let seen = collector.observe()?;
     let mut seen = collector.watch(seen, &extent)?;
     seen.count();
@@ -108,7 +120,6 @@ pub(super) fn run(args: &StatusArgs) -> anyhow::Result<ExitCode> {
         return Err(FailureKind::NotFound.with(sentence).into());
     }
 
-    let acceptance = args.ignore.acceptance()?;
     let verdict = diagnose(&subject, &acceptance);
     acceptance
         .notes(&verdict, seen.now)
@@ -132,5 +143,14 @@ pub(super) fn run(args: &StatusArgs) -> anyhow::Result<ExitCode> {
         Severity::Unknown => 3,
         Severity::Advice | Severity::Healthy => 0,
     };
-    Ok(report::print_found(ExitCode::from(code), &text))
+
+    // Brokers that return can tell what the controllers deny.
+    let is_denied = verdict.problems().any(|found| found.check == Check::Denied)
+        && seen.cluster.source.broker_failure.is_none();
+    Ok(Outcome {
+        code,
+        output: text,
+        reason: verdict.summary().to_owned(),
+        is_final: is_denied || wait::is_metadata_barred(&seen.cluster),
+    })
 }

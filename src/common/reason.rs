@@ -41,6 +41,9 @@ pub struct FailedCall {
     pub address: String,
     /// The peer's certificate has expired.
     pub is_expired: bool,
+    /// The client config does not fit the peer: its protocol, a certificate or the credentials.
+    /// Reports leave this out.
+    pub is_rejection: bool,
     /// `None` if the peer has responded, or has closed the connection.
     pub symptom: Option<PortSymptom>,
 }

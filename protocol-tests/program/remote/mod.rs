@@ -4,6 +4,7 @@ mod ports;
 mod token;
 mod troubles;
 mod tunnel;
+mod wait;
 
 use std::fs;
 

@@ -5,7 +5,7 @@ use crate::harness::controller::Kraftd;
 use crate::harness::fixture::fixtures;
 
 /// A controller, and its ports for PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL and HTTP.
-fn controller() -> (Kraftd, [u16; 5]) {
+pub(super) fn controller() -> (Kraftd, [u16; 5]) {
     let ports @ [plain, tls, sasl, both, http] = [(); 5].map(|()| free_port());
     let entry = format!("{SECURITY}.plain.PlainLoginModule required username=a password=b");
     let kraftd = Kraftd::start(&[&format!(
@@ -29,7 +29,7 @@ fn trust() -> String {
     )
 }
 
-fn login(mechanism: &str, module: &str, password: &str) -> String {
+pub(super) fn login(mechanism: &str, module: &str, password: &str) -> String {
     format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism={mechanism}\n\
          sasl.jaas.config={SECURITY}.{module}LoginModule required username=a password={password};"

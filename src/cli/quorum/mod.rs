@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::Args;
-use kraftd_common::FailureKind;
 use kraftd_common::reason::Reason;
+use kraftd_common::{Failure, FailureKind};
 use kraftd_diagnosis::Check;
 use kraftd_diagnosis::Finding;
 use kraftd_diagnosis::checks::quorum::contradictions;
@@ -24,6 +24,8 @@ use super::network::Network;
 use super::remote::{Remote, survey};
 use super::report;
 use super::terminal::Text;
+use super::wait::{self, Outcome, TimeLimit};
+use crate::runtime::Client;
 
 /// The pause between two reports of `--watch`.
 const WATCH_PAUSE: Duration = Duration::from_secs(1);
@@ -43,6 +45,10 @@ pub(super) struct QuorumArgs {
     /// Repeat every second until interrupted.
     #[arg(long)]
     watch: bool,
+    /// Retry until the quorum is healthy, for at most this time (such as 5m). Stop if waiting
+    /// cannot help.
+    #[arg(long, value_name = "TIME", value_parser = TimeLimit::parse, conflicts_with = "watch")]
+    wait: Option<Option<TimeLimit>>,
     /// Print one JSON document; with --watch, one on each line.
     #[arg(long)]
     json: bool,
@@ -57,86 +63,141 @@ fn parse_timeout(text: &str) -> anyhow::Result<Duration> {
 }
 
 pub(super) fn run(args: &QuorumArgs) -> anyhow::Result<ExitCode> {
-    let network = Network::new()?;
-    let remote = Remote::new(&FetchArgs {
+    let fetch = FetchArgs {
         remote: args.remote.clone(),
         cluster_id: None,
-    });
-    let direct = remote.client(&[]).and_then(|mut client| {
-        network.start(&mut client, args.timeout)?;
-        Ok((network.block_on(survey(&client, &[])), client))
-    });
-    let lacks_report = match &direct {
-        Ok((answers, _)) => Quorum::new(answers)
-            .leader()
-            .is_none_or(|view| view.replication.is_none()),
-        Err(failure) => failure.kind == FailureKind::Hidden,
     };
-    if lacks_report
-        && let Some(mut session) = BrokerSession::open(&remote)?
-        && let Some(first) = session.report()
-    {
-        let none = Answer {
-            view: Err(Reason::Other(
-                "the broker returned no DescribeQuorum result".to_owned(),
-            )),
-            way: Way::Given,
-            ..first.clone()
-        };
-        let next =
-            async |_: &[Target]| vec![session.view.report().await.unwrap_or_else(|| none.clone())];
-        return Ok(session
-            .network
-            .block_on(show(args, &remote, vec![first], next)));
+    if args.watch {
+        return watch(args, &Remote::new(&fetch));
     }
-    let (first, client) = direct?;
-    Ok(
-        network.block_on(show(args, &remote, first, async |known: &[Target]| {
-            survey(&client, known).await
-        })),
-    )
+
+    let attempt = |remote: &mut Remote| {
+        let (_, answers) = Route::open(args, remote)?;
+        Ok(judge(args, remote, &answers))
+    };
+    wait::until_success(args.wait, || Remote::new(&fetch), attempt)
 }
 
-/// `next` gets the further answers for `--watch`.
-async fn show(
-    args: &QuorumArgs,
-    remote: &Remote,
-    mut answers: Vec<Answer>,
-    mut next: impl AsyncFnMut(&[Target]) -> Vec<Answer>,
-) -> ExitCode {
-    let clears = args.watch && !args.json && io::stdout().is_terminal();
+/// How the command gets the views of the controllers.
+enum Route {
+    Direct {
+        client: Box<Client>,
+        network: Network,
+    },
+    /// A broker forwards the request to the leader.
+    Forwarded {
+        session: Box<BrokerSession>,
+        /// Stands in for a report that the broker does not return.
+        no_report: Box<Answer>,
+    },
+}
+
+impl Route {
+    /// Also returns the first answers.
+    fn open(args: &QuorumArgs, remote: &Remote) -> Result<(Self, Vec<Answer>), Failure> {
+        let network = Network::new()?;
+        let direct = remote.client(&[]).and_then(|mut client| {
+            network.start(&mut client, args.timeout)?;
+            Ok((network.block_on(survey(&client, &[])), client))
+        });
+
+        let lacks_report = match &direct {
+            Ok((answers, _)) => Quorum::new(answers)
+                .leader()
+                .is_none_or(|view| view.replication.is_none()),
+            Err(failure) => failure.kind == FailureKind::Hidden,
+        };
+        if lacks_report
+            && let Some(mut session) = BrokerSession::open(remote)?
+            && let Some(first) = session.report()
+        {
+            let no_report = Answer {
+                view: Err(Reason::Other(
+                    "the broker returned no DescribeQuorum result".to_owned(),
+                )),
+                way: Way::Given,
+                ..first.clone()
+            };
+            let route = Self::Forwarded {
+                session: Box::new(session),
+                no_report: Box::new(no_report),
+            };
+            return Ok((route, vec![first]));
+        }
+
+        let (first, client) = direct?;
+        let client = Box::new(client);
+        Ok((Self::Direct { client, network }, first))
+    }
+
+    /// The answers after [`WATCH_PAUSE`]. The runtime renews the credentials meanwhile.
+    fn next(&mut self, known: &[Target]) -> Vec<Answer> {
+        let pause = async { tokio::time::sleep(WATCH_PAUSE).await };
+        match self {
+            Self::Direct { client, network } => {
+                network.block_on(pause);
+                network.block_on(survey(client, known))
+            }
+            Self::Forwarded { session, no_report } => {
+                session.network.block_on(pause);
+                vec![session.report().unwrap_or_else(|| (**no_report).clone())]
+            }
+        }
+    }
+}
+
+fn judge(args: &QuorumArgs, remote: &Remote, answers: &[Answer]) -> Outcome {
+    let quorum = Quorum::new(answers);
+    let findings = contradictions(&quorum, None);
+
     let connection = remote.connection();
     let at = Bootstrap::In(None, &connection);
+    let now = jiff::Timestamp::now().as_millisecond();
+    let text = if args.json {
+        format!("{}\n", print::json(&quorum, &findings, at, now))
+    } else {
+        print::text(Text::for_stdout(), &quorum, &findings, at, now)
+    };
+
+    let problems = findings.iter().filter(|finding| finding.is_problem());
+    let reasons = Vec::from_iter(problems.map(|problem| problem.text.as_str()));
+    let is_denied = findings.iter().any(|found| found.check == Check::Denied);
+    // A broker that returns can forward what the controllers refuse.
+    let may_forward = remote.broker_failure().is_some();
+    Outcome {
+        code: exit_code(&quorum, &findings),
+        output: text.into_bytes(),
+        reason: reasons.join(" "),
+        is_final: (is_denied || wait::is_client_rejected(answers)) && !may_forward,
+    }
+}
+
+/// Prints a report after each pause, until stdout is closed.
+fn watch(args: &QuorumArgs, remote: &Remote) -> anyhow::Result<ExitCode> {
+    let clears = !args.json && io::stdout().is_terminal();
+    let (mut route, mut answers) = Route::open(args, remote)?;
     let mut known = Vec::new();
     loop {
-        let quorum = Quorum::new(&answers);
-        let findings = contradictions(&quorum, None);
-        let now = jiff::Timestamp::now().as_millisecond();
-        let text = match args.json {
-            true => format!("{}\n", print::json(&quorum, &findings, at, now)),
-            false => print::text(Text::for_stdout(), &quorum, &findings, at, now),
-        };
-        if !args.watch {
-            let code = exit_code(&quorum, &findings);
-            return report::print_found(ExitCode::from(code), text.as_bytes());
-        }
+        let outcome = judge(args, remote, &answers);
         let mut is_printed = false;
         let code = report::print(|out| {
             out.write_all(if clears { CLEAR_SCREEN } else { b"" })?;
-            write!(out, "{text}{}", if args.json { "" } else { "\n" })?;
+            out.write_all(&outcome.output)?;
+            out.write_all(if args.json { b"" } else { b"\n" })?;
             out.flush().map(|()| is_printed = true)
         });
         if !is_printed {
-            return code;
+            return Ok(code);
         }
+
         // The bootstrap controllers may be the ones that stop.
+        let quorum = Quorum::new(&answers);
         if !quorum.views.is_empty() {
             let members = quorum.members.iter();
             let addressed = members.filter_map(|it| Some((it.address.clone()?, Some(it.id))));
             known = addressed.collect();
         }
-        tokio::time::sleep(WATCH_PAUSE).await;
-        answers = next(&known).await;
+        answers = route.next(&known);
     }
 }
 

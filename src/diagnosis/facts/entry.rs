@@ -133,6 +133,7 @@ pub(super) fn all_reasons(detail: &str) -> impl Iterator<Item = Reason> {
         error: detail.to_owned(),
         address: String::new(),
         is_expired: false,
+        is_rejection: false,
         symptom: None,
     });
     let others = [

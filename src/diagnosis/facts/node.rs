@@ -153,6 +153,7 @@ fn failure(connection: &Connection, address: &HostPort) -> Option<Reason> {
     Some(Reason::Failed(FailedCall {
         step: CallStep::Connect,
         is_expired: false,
+        is_rejection: false,
         symptom: None,
         error: connection.error.clone()?,
         address: address.to_string(),

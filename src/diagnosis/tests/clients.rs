@@ -87,6 +87,7 @@ impl Model {
                     step: CallStep::Tls,
                     error: String::new(),
                     is_expired: true,
+                    is_rejection: false,
                     symptom: None,
                     address: String::new(),
                 })),

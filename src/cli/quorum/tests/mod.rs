@@ -27,6 +27,7 @@ fn refused() -> Reason {
         error: "refused".to_owned(),
         address: String::new(),
         is_expired: false,
+        is_rejection: false,
         symptom: Some(PortSymptom::Refuses),
     })
 }

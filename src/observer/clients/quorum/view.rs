@@ -12,7 +12,7 @@ use kraftd_diagnosis::facts::settings::compared_keys;
 use kraftd_diagnosis::facts::voter::VoterFacts;
 use kraftd_shell::config::{HostPort, voters};
 use kraftd_shell::server::PeerSettings;
-use kraftd_shell::server::peer::{Connection, PeerError, visit};
+use kraftd_shell::server::peer::{Connection, PeerError, Unusable, visit};
 
 const VOTERS: &str = "controller.quorum.voters";
 const SERVERS: &str = "controller.quorum.bootstrap.servers";
@@ -42,23 +42,25 @@ pub(crate) async fn read(
         }
         read_state(view, connection, address).await
     });
-    let failed = |step, error, symptom| {
-        Reason::Failed(FailedCall {
-            step,
-            error,
-            address: address.to_string(),
-            is_expired: false,
-            symptom,
-        })
+    let unusable = match tokio::time::timeout(settings.request_timeout, read).await {
+        Ok(Ok(view)) => return Ok(view),
+        Ok(Err(unusable)) => unusable,
+        Err(_) => Unusable {
+            text: "no response in time".to_owned(),
+            is_wrong_port: false,
+            is_rejection: false,
+            step: CallStep::Request,
+            symptom: Some(PortSymptom::Silent),
+        },
     };
-    match tokio::time::timeout(settings.request_timeout, read).await {
-        Ok(read) => read.map_err(|unusable| failed(unusable.step, unusable.text, unusable.symptom)),
-        Err(_) => Err(failed(
-            CallStep::Request,
-            "no response in time".to_owned(),
-            Some(PortSymptom::Silent),
-        )),
-    }
+    Err(Reason::Failed(FailedCall {
+        step: unusable.step,
+        error: unusable.text,
+        address: address.to_string(),
+        is_expired: false,
+        is_rejection: unusable.is_rejection || unusable.is_wrong_port,
+        symptom: unusable.symptom,
+    }))
 }
 
 /// For a node, which has the registrations in its metadata. `last` is an earlier view of the same

@@ -80,6 +80,7 @@ impl PeerError {
             symptom: self.symptom(),
             step: self.step,
             is_expired: self.is_expired(),
+            is_rejection: self.is_rejection,
             error: self.text,
             address: address.to_string(),
         })

@@ -45,6 +45,8 @@ pub struct Unusable {
     pub text: String,
     /// The port does not fit the settings, so another attempt is useless.
     pub is_wrong_port: bool,
+    /// One side has rejected the other's certificate or credentials.
+    pub is_rejection: bool,
     pub step: CallStep,
     pub symptom: Option<PortSymptom>,
 }
@@ -71,6 +73,7 @@ pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
             return Err(Unusable {
                 text: name_controllers(broker, limit / 4).await,
                 is_wrong_port: true,
+                is_rejection: false,
                 step: CallStep::Identity,
                 symptom: None,
             });
@@ -92,6 +95,7 @@ pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
     Err(Unusable {
         symptom: error.symptom(),
         is_wrong_port: mismatch.is_some(),
+        is_rejection: error.is_rejection,
         step: mismatch.as_ref().map_or(error.step, |_| CallStep::Login),
         text: mismatch.unwrap_or_else(|| with_remedy(error, outgoing)),
     })

@@ -102,6 +102,7 @@ impl Attempt {
     }
 
     pub(super) fn into_reason(self, address: String) -> Reason {
+        let is_rejection = matches!(self.failure, QueryFailure::Rejected(_));
         match self.failure {
             QueryFailure::Unidentified => Reason::Denied(Right::DescribeConfigs),
             QueryFailure::Rejected(error)
@@ -111,6 +112,7 @@ impl Attempt {
                 error: error.chars().take(ERROR_CHARS_MAX).collect(),
                 address,
                 is_expired: self.is_expired,
+                is_rejection,
                 symptom: self.symptom,
             }),
         }

@@ -1,0 +1,170 @@
+//! `--wait`: repeats the question of a command until it succeeds, or until waiting cannot help.
+
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use anyhow::Context as _;
+use kraftd_common::FailureKind;
+use kraftd_diagnosis::ClusterFacts;
+use kraftd_diagnosis::facts::voter::Answer;
+
+use super::collect::{Collector, now, sleep};
+use super::remote::Remote;
+use super::report;
+
+/// The shortest pause between two attempts.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// The value of `--wait`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct TimeLimit(Duration);
+
+impl TimeLimit {
+    pub(super) fn parse(text: &str) -> anyhow::Result<Self> {
+        let signed = text.parse::<jiff::SignedDuration>().ok();
+        let time = signed.and_then(|signed| Duration::try_from(signed).ok());
+        time.map(Self)
+            .context("write a duration with its unit, as in 90s, 30m or 2h")
+    }
+}
+
+/// The flag as clap has parsed it: it can be absent, or lack its value.
+pub(super) type WaitFlag = Option<Option<TimeLimit>>;
+
+/// The clock and the progress notes of a command that repeats its question.
+pub(super) struct Wait {
+    limit: Duration,
+    start: Instant,
+    attempt_start: Instant,
+    last_reason: Option<String>,
+}
+
+impl Wait {
+    /// Begins the first attempt.
+    pub(super) fn begin(flag: WaitFlag) -> Self {
+        let limit = match flag {
+            None => Duration::ZERO,
+            Some(None) => Duration::MAX,
+            Some(Some(TimeLimit(time))) => time,
+        };
+        if !limit.is_zero() {
+            // Each attempt would repeat the notes about the client config and the brokers.
+            report::suppress_repeated_notes();
+        }
+
+        let start = now();
+        Self {
+            limit,
+            start,
+            attempt_start: start,
+            last_reason: None,
+        }
+    }
+
+    fn time_left(&self) -> Duration {
+        self.limit.saturating_sub(self.start.elapsed())
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        self.time_left().is_zero()
+    }
+
+    /// Says for what the command waits, if that has changed, and sleeps until the next attempt.
+    pub(super) fn pause(&mut self, reason: String) {
+        if self.last_reason.as_ref() != Some(&reason) {
+            report::progress(&format!("waiting: {reason}"));
+            self.last_reason = Some(reason);
+        }
+
+        // An attempt can copy the metadata, so a large cluster is asked less often.
+        let pause = PAUSE.max(2 * self.attempt_start.elapsed());
+        sleep(pause.min(self.time_left()));
+        self.attempt_start = now();
+    }
+}
+
+/// The result of one attempt.
+pub(super) struct Outcome {
+    pub(super) code: u8,
+    /// For stdout.
+    pub(super) output: Vec<u8>,
+    /// Why the code is not 0, for the progress note.
+    pub(super) reason: String,
+    /// Waiting cannot turn the code into 0.
+    pub(super) is_final: bool,
+}
+
+impl AsRef<Self> for Remote {
+    fn as_ref(&self) -> &Self {
+        self
+    }
+}
+
+impl AsRef<Remote> for Collector<'_> {
+    fn as_ref(&self) -> &Remote {
+        &self.remote
+    }
+}
+
+/// Repeats `attempt` as `flag` allows, and prints only the last result.
+///
+/// Each attempt gets a new `client`: a [`Remote`] asks the brokers only once, but they may have
+/// started or restarted since.
+pub(super) fn until_success<C: AsRef<Remote>>(
+    flag: WaitFlag,
+    client: impl Fn() -> C,
+    attempt: impl Fn(&mut C) -> anyhow::Result<Outcome>,
+) -> anyhow::Result<ExitCode> {
+    let mut wait = Wait::begin(flag);
+    loop {
+        let mut client = client();
+        let reason = match attempt(&mut client) {
+            Ok(outcome) if outcome.code == 0 || outcome.is_final || wait.is_over() => {
+                let code = ExitCode::from(outcome.code);
+                return Ok(report::print_found(code, &outcome.output));
+            }
+            Ok(outcome) => outcome.reason,
+            Err(error) if wait.is_over() || !may_pass(&error, client.as_ref()) => {
+                return Err(error);
+            }
+            Err(error) => format!("{error:#}"),
+        };
+        wait.pause(reason);
+    }
+}
+
+/// Whether a cluster that is starting can cause this error.
+fn may_pass(error: &anyhow::Error, remote: &Remote) -> bool {
+    match report::kind_of(error) {
+        // A broker that has not registered yet is not found.
+        FailureKind::Unreachable | FailureKind::Rejected | FailureKind::NotFound => true,
+        // Without `--wait`, silent brokers count as a wrong address.
+        FailureKind::Invalid => remote.lacks_only_entrance(),
+        FailureKind::Denied
+        | FailureKind::Hidden
+        | FailureKind::TooNew
+        | FailureKind::Unreadable => false,
+    }
+}
+
+/// Whether the client config fits none of the addresses. One that is silent may still accept it.
+pub(super) fn is_client_rejected(answers: &[Answer]) -> bool {
+    let is_rejection = |answer: &Answer| answer.failure().is_some_and(|call| call.is_rejection);
+    !answers.is_empty() && answers.iter().all(is_rejection)
+}
+
+/// Whether only another client config, permission or release lets a command read the metadata.
+pub(super) fn is_metadata_barred(facts: &ClusterFacts) -> bool {
+    let source = &facts.source;
+    // Brokers that return can serve the metadata in place of the controllers.
+    if source.has_metadata() || source.broker_failure.is_some() {
+        return false;
+    }
+
+    let obstacle = source.obstacle.as_ref().map(|failure| failure.kind);
+    match obstacle {
+        Some(FailureKind::TooNew | FailureKind::Denied | FailureKind::Hidden) => true,
+        Some(FailureKind::Rejected) if facts.controllers().hides_cluster_id() => true,
+        _ => is_client_rejected(&facts.answers),
+    }
+}
