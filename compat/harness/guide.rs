@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-/// Runs the script in the shell's next argument, and ends it in time: the loops of the guide wait
-/// for ever.
+/// Runs the script in the shell's next argument, and ends it in time: the guide's commands can
+/// wait for ever.
 pub(crate) const LIMITED: &str = r#"exec timeout 240 sh -euc "$0""#;
 
 /// A code block of the guide.
