@@ -191,15 +191,16 @@ impl Report<'_> {
 
     fn skipped_checks(&mut self) {
         let verdict = self.verdict;
-        let Some(line) = verdict.skipped_line() else {
-            return;
-        };
         if !self.lists_all() {
-            return self.out.prose(0, &format!("{line}; --all lists them."));
+            if let Some(line) = verdict.blind_spots() {
+                self.out.prose(0, &format!("{line}."));
+            }
+            return;
         }
 
-        self.out
-            .prose(0, &format!("{line}: {}.", list(verdict.unchecked())));
+        if let Some(line) = verdict.skipped_line() {
+            self.out.prose(0, &line);
+        }
         for facts in verdict.gaps() {
             self.out
                 .titled(Severity::Advice, "Not checked:", &format!("{facts}."));

@@ -7,9 +7,11 @@ use kraftd_common::reason::Reason;
 use kraftd_core::types::format::{count, examples, form, list};
 
 use super::acceptance::Acceptance;
+use super::blind_spots;
 use super::checks::node;
 use super::checks::run::{Input, run_rules};
 use super::checks::table::{Check, Trait};
+use super::context::{Context, QuorumPhase, frozen};
 use super::coverage::Coverage;
 use super::facts::missing::Place;
 use super::facts::needs::{Gap, Need};
@@ -24,13 +26,22 @@ use super::verdict::Verdict;
 
 /// The only way to a verdict: commands, pages and metrics all call this function.
 pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
-    let (survey, gaps) = (subject.survey(), subject.gaps());
+    let gaps = subject.gaps();
+    let context = Context::of(subject);
+    let evidence = context.valid_evidence(subject.facts);
+    let subject = &Subject {
+        facts: &evidence,
+        ..*subject
+    };
+
+    let survey = subject.survey();
     let gaps_of = |check: Check| {
         gaps.iter()
             .filter(move |gap| check.needs().contains(&gap.need))
     };
     let mut findings = run_rules(Input {
         subject,
+        context: &context,
         survey: &survey,
         acceptance,
     });
@@ -41,6 +52,13 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
     // The changes that an observer sees at the brokers lack their causes.
     let has_log = !subject.lacks(Need::Log);
     findings.retain(|found| has_log || !found.check.needs().contains(&Need::History));
+
+    context.adapt_advice(subject, &mut findings);
+    let mut explanations = explain_topic(subject);
+    if context.quorum == QuorumPhase::Leaderless {
+        explanations.iter_mut().for_each(frozen::defer_remedies);
+    }
+
     recurrence::add_absent(subject, &mut findings);
     findings.sort_by_key(rank);
     let accepted = findings
@@ -50,6 +68,16 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
         .iter()
         .copied()
         .filter(|check| gaps_of(*check).next().is_some());
+    let skipped = unchecked
+        .clone()
+        .filter(|check| gaps_of(*check).any(|gap| gap.can_close(subject)));
+    let gap_lines = gap_lines(subject, &gaps);
+    let blind_spots = if gap_lines.is_empty() {
+        None
+    } else {
+        blind_spots::line(subject, &gaps)
+    };
+
     let mut verdict = Verdict {
         severity: Severity::Healthy,
         title: Severity::Healthy.title(),
@@ -64,10 +92,13 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
             .source
             .has_metadata()
             .then(|| survey.affected.clone()),
-        explanations: explain_topic(subject),
+        explanations,
         unchecked: unchecked.collect(),
-        gaps: gap_lines(subject, &gaps),
+        skipped: skipped.collect(),
+        gaps: gap_lines,
+        blind_spots,
         mode: JavaMode::of(subject),
+        context,
     };
     summarize(subject, &mut verdict);
     verdict
@@ -143,7 +174,7 @@ fn summarize(subject: &Subject<'_>, verdict: &mut Verdict) {
         .any(|node| node.status.source.is_some());
     if follows_files && subject.scope == Scope::Cluster {
         (verdict.severity, verdict.title) = (Severity::Unknown, "No problem found");
-    } else if verdict.unchecked.iter().any(|check| !check.is_advice()) {
+    } else if verdict.skipped.iter().any(|check| !check.is_advice()) {
         verdict.summary += " Some checks could not run.";
     }
 }

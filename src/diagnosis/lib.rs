@@ -7,6 +7,7 @@
 //! | module | has |
 //! |---|---|
 //! | [`facts`] | what is known of the metadata, the quorum and the brokers, or why it is unknown |
+//! | [`context`] | which operation is under way, and which evidence is valid in it |
 //! | [`checks`] | the table of checks, and the rules that turn facts into findings |
 //! | [`remedies`] | what an operator can do, with its sentence and its commands |
 //! | [`acceptance`] | findings that the user has accepted |
@@ -22,7 +23,9 @@
 pub mod acceptance;
 pub mod access;
 mod applications;
+mod blind_spots;
 pub mod checks;
+pub mod context;
 mod coverage;
 mod diagnosis;
 pub mod elect;

@@ -7,16 +7,14 @@ use kraftd_core::types::Timestamp;
 use kraftd_core::types::format::{age_ms, clock};
 
 use super::checks::table::Check;
+use super::context::Context;
 use super::facts::cluster::PastProblem;
 use super::facts::subject::Subject;
-use super::facts::timeline::BrokerEvent;
 use super::finding::{Finding, Severity};
 use super::verdict::Verdict;
 
 /// A problem that returns within this time stays until it has been absent for this time.
 const HOLD_MS: u64 = 120_000;
-/// For so long after an election, the voters' views of each other can differ.
-const ELECTION_MS: u64 = 10_000;
 
 const ADVICE: &str = "The problem recurred within 2 minutes, so it is reported until it has been \
     absent for 2 minutes. Look for the cause in the node's log.";
@@ -47,7 +45,7 @@ impl Recurrences {
             };
             let key = (node, problem.check.name());
             // Of several findings with one key, the first is the worst.
-            if !counts(subject, problem) || self.seen.contains_key(&key) {
+            if !counts(&verdict.context, problem) || self.seen.contains_key(&key) {
                 continue;
             }
 
@@ -61,7 +59,7 @@ impl Recurrences {
         }
 
         for (key, mut occurrence) in earlier {
-            occurrence.is_present = false;
+            occurrence.is_present &= may_persist(verdict, key);
             self.seen.insert(key, occurrence);
         }
     }
@@ -115,31 +113,20 @@ fn recall(past: &PastProblem, now: Timestamp) -> Option<Finding> {
     })
 }
 
-/// Whether the finding is an occurrence of a problem. A rolling restart shows some findings twice
-/// for one node: at its stop and at its start, or at each election.
-fn counts(subject: &Subject<'_>, finding: &Finding) -> bool {
+/// Whether the finding is an occurrence of a problem.
+fn counts(context: &Context, finding: &Finding) -> bool {
     let is_observed = finding.absent_since.is_none() && finding.severity < Severity::Unknown;
-    if !is_observed || finding.check == Check::NotReady {
-        return false;
-    }
-
-    match finding.brokers[..] {
-        [id] => !has_shut_down_lately(subject, id),
-        _ => !has_new_leader(subject),
-    }
+    is_observed && finding.check != Check::NotReady && !context.is_expected(finding)
 }
 
-fn has_shut_down_lately(subject: &Subject<'_>, id: i32) -> bool {
-    let past = subject.timeline.broker(id);
-    let mut events = past.into_iter().flat_map(|past| &past.events);
-    events.any(|(time, event)| {
-        *event == BrokerEvent::BeganShutdown && age_ms(*time, subject.as_of) < HOLD_MS
-    })
-}
-
-fn has_new_leader(subject: &Subject<'_>) -> bool {
-    let node = subject.facts.node.as_ref();
-    node.is_some_and(|node| age_ms(node.status.leader_since, subject.now) < ELECTION_MS)
+/// Whether a problem that does not count at the moment may never have ended. Otherwise one outage
+/// of a voter would count twice if an election or a slow start interrupts its finding.
+fn may_persist(verdict: &Verdict, (node, check): (i32, &str)) -> bool {
+    let is_same = |found: &Finding| found.node() == Some(node) && found.check.name() == check;
+    let mut present = verdict
+        .problems()
+        .filter(|found| found.absent_since.is_none() && found.brokers.is_empty());
+    present.any(is_same) || verdict.context.awaits_first_response(node)
 }
 
 /// Adds each recurring problem that the rules have not found this time.

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use kraftd_core::types::format::{count, form, list};
 
 use super::checks::table::Check;
+use super::context::Context;
 use super::coverage::Coverage;
 use super::entry::{self, Entry};
 use super::facts::condition::Condition;
@@ -28,8 +29,11 @@ pub struct Verdict {
     pub(super) affected: Option<[Listed; Condition::ALL.len()]>,
     pub(super) explanations: Vec<Explanation>,
     pub(super) unchecked: Vec<Check>,
+    pub(super) skipped: Vec<Check>,
     pub(super) gaps: Vec<String>,
+    pub(super) blind_spots: Option<String>,
     pub(super) mode: Option<JavaMode>,
+    pub(super) context: Context,
 }
 
 impl Verdict {
@@ -64,16 +68,21 @@ impl Verdict {
         self.coverage.not_covered
     }
 
-    /// Counts the checks that lack facts. `None` if a finding already says what is unknown.
+    /// What kraftd could not see, and what would add it, without a full stop. `None` if nothing is
+    /// missing, or if a finding already says what is unknown.
+    pub fn blind_spots(&self) -> Option<&str> {
+        self.blind_spots.as_deref()
+    }
+
+    /// Names the checks that can apply to this cluster, but lack facts.
     pub fn skipped_line(&self) -> Option<String> {
-        if self.gaps.is_empty() {
-            return None;
-        }
-        let total = self.unchecked.len();
-        let verb = form(total, "was", "were");
+        self.blind_spots.as_ref()?;
+        let total = self.skipped.len();
         Some(format!(
-            "{} {verb} skipped or incomplete",
-            count(total, "check")
+            "{} {} skipped or incomplete: {}.",
+            count(total, "check"),
+            form(total, "was", "were"),
+            list(&self.skipped)
         ))
     }
 

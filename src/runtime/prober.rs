@@ -125,7 +125,7 @@ impl Prober {
             Some(response) if response.error == RaftError::None => {
                 self.is_reported = response.local_status.is_some();
                 let view = response.local_status.as_deref();
-                if let Some(found) = view.and_then(|it| reported(it, status.node_id)) {
+                if let Some(found) = view.and_then(|it| reported(it, status)) {
                     self.set(found);
                 }
                 self.probed.described.store(Some(Arc::new((at, response))));
@@ -197,13 +197,16 @@ impl Prober {
     }
 }
 
-/// What the view of the leader says about the node `own`; `None` if nothing yet.
-fn reported(view: &LocalStatus, own: NodeId) -> Option<Reachability> {
-    let voter = view.voters.iter().find(|it| it.key.id == own)?;
+/// What the view of the leader says about this node; `None` if nothing yet.
+fn reported(view: &LocalStatus, own: &Status) -> Option<Reachability> {
+    let voter = view.voters.iter().find(|it| it.key.id == own.node_id)?;
     let Some(silent_ms) = voter.silent_ms else {
         return Some(Reachability::Confirmed);
     };
-    (silent_ms > VOTER_UNREACHABLE_MS.cast_signed()).then(|| {
+
+    // After a restart, the leader has also waited for the earlier process.
+    let waited_ms = silent_ms.unsigned_abs().min(own.uptime_ms);
+    (waited_ms > VOTER_UNREACHABLE_MS).then(|| {
         Reachability::Failed(format!(
             "the leader, node {}, cannot connect or authenticate to it; the leader's log gives the \
              reason",

@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use kraftd_common::reason::{CallStep, Reason};
 use kraftd_core::node::{Replica, Status};
+use kraftd_core::types::silence::STOP_EVIDENCE_MS;
 use kraftd_core::types::{HostPort, NodeId, Uuid};
 use kraftd_diagnosis::checks::quorum;
 use kraftd_diagnosis::facts::node::{Heard, leadership};
+use kraftd_diagnosis::facts::quorum::Contact;
 use kraftd_diagnosis::facts::voter::VoterFacts;
 use kraftd_diagnosis::health;
 use kraftd_shell::server::PeerSettings;
@@ -54,18 +56,62 @@ impl Known {
     }
 }
 
+/// When each voter was last seen to be down. A Java controller does not report its uptime, so only
+/// this shows that it is starting.
+#[derive(Default)]
+struct Absences(BTreeMap<NodeId, Instant>);
+
+impl Absences {
+    /// `process` gives the incarnation with which a controller is registered.
+    fn note(
+        &mut self,
+        status: &Status,
+        known: &BTreeMap<NodeId, Known>,
+        process: impl Fn(NodeId) -> Option<Uuid>,
+        now: Instant,
+    ) {
+        self.0.retain(|id, _| known.contains_key(id));
+
+        for voter in &status.voters {
+            let Some(old) = known.get(&voter.id) else {
+                continue;
+            };
+
+            // A failed query alone can be due to a firewall, and a late fetch to a slow disk.
+            let has_failed = matches!(old.heard.view, Err(Reason::Failed(_)));
+            let is_down = has_failed && (status.leader.is_none() || is_late(status, voter));
+            if is_down || old.incarnation != process(voter.id) {
+                self.0.insert(voter.id, now);
+            }
+        }
+    }
+
+    fn elapsed_ms(&self, id: NodeId) -> Option<u64> {
+        self.0.get(&id)?.elapsed().as_millis().try_into().ok()
+    }
+}
+
+/// Whether the leader reports that the voter has missed several fetches.
+fn is_late(status: &Status, voter: &Replica) -> bool {
+    let contact = health::member(status, voter).contact(STOP_EVIDENCE_MS);
+    health::leader_progress(status).is_some() && contact == Contact::NotFetching
+}
+
 /// Runs until its task is dropped.
 pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Arc<Probed>) {
     let mut known = BTreeMap::<NodeId, Known>::new();
+    let mut absences = Absences::default();
     loop {
         let is_wanted = timeout(TICK, live.voters().wanted()).await.is_ok();
         let (status, asked_at) = (live.status(), Instant::now());
         let process = |id| Some(live.published().image.controllers().get(&id)?.incarnation);
+        absences.note(&status, &known, process, asked_at);
         known.retain(|id, old| {
             old.incarnation == process(*id) && status.voters.iter().any(|voter| voter.id == *id)
         });
         let findings = quorum::findings(&live.quorum_facts(&status), status.at);
-        let has_fault = |voter: &Replica| health::fault(&status, voter).is_some();
+        let has_fault =
+            |voter: &Replica| health::fault(&status, voter).is_some() || is_late(&status, voter);
         let pause = match findings.iter().any(|found| found.is_problem())
             || status.voters.iter().any(has_fault)
         {
@@ -93,6 +139,7 @@ pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Ar
             let heard = Heard {
                 under: leadership(&status),
                 view,
+                returned_ms: None,
             };
             known.insert(
                 id,
@@ -114,7 +161,13 @@ pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Ar
         let protections = views
             .filter_map(|(id, view)| Some((id, view.own.as_ref()?.report.protections[..].into())));
         probed.protections.store(Arc::new(protections.collect()));
-        let heard = known.iter().map(|(id, old)| (*id, old.heard.clone()));
+        let heard = known.iter().map(|(id, old)| {
+            let heard = Heard {
+                returned_ms: absences.elapsed_ms(*id),
+                ..old.heard.clone()
+            };
+            (*id, heard)
+        });
         live.voters()
             .publish(heard.collect(), is_wanted.then_some(asked_at));
     }

@@ -48,8 +48,9 @@ fn winner_of_elections_that_cannot_commit_is_never_ready() {
     let _changed = stopped.map(|(node, id)| voter_in(node, id, &ports, &plain("new", "old")));
     let status = client.await_reply("/api/v1/status", |reply| {
         let status = reply.json();
-        assert!(status["ready"] == false && status["verdict"] == "critical");
-        status["state"] == "leader"
+        assert!(status["ready"] == false && status["verdict"] != "healthy");
+        // For the first seconds, an election may still be a handover.
+        status["state"] == "leader" && status["verdict"] == "critical"
     });
     status.assert(200, "No leader has committed for");
 }

@@ -7,11 +7,13 @@ mod watch;
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::Image;
 use kraftd_diagnosis::checks::quorum::{self, lacks_leader};
 use kraftd_diagnosis::checks::source::of_obstacle;
+use kraftd_diagnosis::context::HANDOVER_MS;
 use kraftd_diagnosis::facts::source::{Source, SourceKind};
 use kraftd_diagnosis::{Check, ClusterFacts, Finding};
 use kraftd_shell::net::wall_clock;
@@ -27,6 +29,9 @@ use super::remote::{self, Remote};
 use super::{progress, report};
 use crate::observer::metadata::change_log::ChangeLog;
 use crate::observer::metadata::observation::{Metadata, Observation};
+
+/// The interval between two looks at a quorum that elects a leader.
+const ELECTION_POLL: Duration = Duration::from_millis(200);
 
 /// What a command needs besides the present metadata and the answers of the controllers.
 #[derive(Clone, Copy, Default)]
@@ -154,8 +159,21 @@ impl<'a> Collector<'a> {
         }
     }
 
+    /// A command cannot tell since when the leader is missing, so it waits for as long as a
+    /// handover may take. A proof has its own way to wait for a new leader.
+    fn facts_after_handover(&self) -> Result<ClusterFacts, Failure> {
+        let deadline = now() + Duration::from_millis(HANDOVER_MS);
+        loop {
+            let facts = self.remote.controller_facts()?;
+            if self.wanted.proof || !facts.controllers().may_be_electing() || now() >= deadline {
+                return Ok(facts);
+            }
+            sleep(ELECTION_POLL);
+        }
+    }
+
     fn at_log(&mut self, mut reports: Reports) -> Result<Observation, Failure> {
-        let facts = match reports.before(|| self.remote.controller_facts()) {
+        let facts = match reports.before(|| self.facts_after_handover()) {
             Ok(facts) if lacks_leader(&facts) => return self.at_brokers(facts, None, reports),
             Ok(facts) => facts,
             Err(failure) => {

@@ -206,6 +206,12 @@ message! {
         has_brokers: bool, 0+, tag 22;
         /// The ids of its registered brokers.
         brokers: Vec<i32>, 0+, tag 23;
+        /// For how long its process has run; 0 if unknown.
+        uptime_ms: i64, 0+, tag 24;
+        /// Whether its process is shutting down.
+        is_stopping: bool, 0+, tag 25;
+        /// The other voters that it knows to be kraftd.
+        kraftd_voters: Vec<i32>, 0+, tag 26;
     }
 
     /// A protection in [`LocalStatus`].

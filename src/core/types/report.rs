@@ -17,6 +17,11 @@ pub struct NodeReport {
     pub topics: Option<TopicDigest>,
     /// The registered brokers. Releases up to 0.6.0 do not report them.
     pub brokers: Option<Vec<NodeId>>,
+    /// For how long the process has run. Releases up to 0.7.0 do not report it.
+    pub uptime_ms: Option<u64>,
+    pub is_stopping: bool,
+    /// The other voters that were kraftd when they last responded to this node.
+    pub kraftd_voters: Vec<NodeId>,
 }
 
 /// The volume with the metadata log, in bytes.

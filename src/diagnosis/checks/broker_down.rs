@@ -61,8 +61,11 @@ fn state(subject: &Subject<'_>, id: i32, since: Option<Since>) -> String {
     if let Some((time, event)) = subject.timeline.broker_state(id) {
         let time = clock(time, subject.now);
         return match event {
-            BrokerEvent::Registered => {
+            BrokerEvent::Registered if subject.is_start_overdue(id) => {
                 format!("Broker {id} is still fenced after its start at {time}.")
+            }
+            BrokerEvent::Registered => {
+                format!("Broker {id} is not active yet: it began to start at {time}.")
             }
             _ => format!("Broker {id} {} at {time}.", subject.words(id, event)),
         };
@@ -118,6 +121,12 @@ fn next_step(subject: &Subject<'_>, id: i32) -> String {
         None => format!("broker {id}"),
     };
 
+    if subject.is_start_overdue(id) {
+        return format!(
+            "Read the log of {name}: it shows whether the broker still recovers its logs, or has \
+             exited."
+        );
+    }
     // A starting broker opens its ports only after its unfencing.
     if subject.is_starting(id) {
         return format!(
@@ -126,8 +135,12 @@ fn next_step(subject: &Subject<'_>, id: i32) -> String {
     }
     if subject.has_process(id) {
         return format!(
-            "A process with this id is still contacting the controllers: read the log of {name}."
+            "A process with this id is contacting the controllers. Unless it has just been \
+             started, read the log of {name}."
         );
+    }
+    if BrokerPhase::of(registration) == BrokerPhase::ShuttingDown {
+        return format!("Wait for the controlled shutdown of {name} to end, then start it.");
     }
 
     // The controller notes a crash after it has found the broker's port closed.

@@ -7,6 +7,7 @@ use kraftd_core::types::report::OwnFinding;
 use kraftd_core::types::{BrokerNote, NodeId, NoteKind, Timestamp};
 
 use super::table::Check;
+use crate::context::quorum::is_between_leaders;
 use crate::facts::node::OwnNode;
 use crate::facts::since::Since;
 use crate::finding::{Finding, Severity};
@@ -154,7 +155,12 @@ fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
             add(Check::Stale, Severity::Unknown, text, advice);
         }
     } else if status.leader.is_some() {
-        let stalled = health::why_stalled(status);
+        // A new leader needs a moment for its first commit.
+        let stalled = if is_between_leaders(status) {
+            None
+        } else {
+            health::why_stalled(status)
+        };
         let not_ready = health::why_not_ready(status, applied, now);
         let not_ready = not_ready.filter(|it| {
             Some(it) != stalled.as_ref()
@@ -179,7 +185,8 @@ fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
     } else if applied.time.0 > 0 {
         let time = clock(applied.time, now);
         let text = format!("Brokers and partitions are shown as of {time}, the last known commit.");
-        let advice = "Repair the quorum first: until then, no failed broker is fenced.";
+        let advice = "This node misses all changes until it has a leader. If the whole quorum has \
+                      none, repair that first: until then, no failed broker is fenced.";
         add(Check::Stale, Severity::Degraded, text, advice);
     }
     if let Some(loss) = status.proven_loss {

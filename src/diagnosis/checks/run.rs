@@ -2,6 +2,7 @@
 
 use super::table::Rule;
 use crate::acceptance::Acceptance;
+use crate::context::{Context, frozen};
 use crate::facts::subject::Subject;
 use crate::facts::survey::{Scope, Survey};
 use crate::finding::Finding;
@@ -10,6 +11,7 @@ use crate::finding::Finding;
 #[derive(Clone, Copy)]
 pub(crate) struct Input<'a> {
     pub(crate) subject: &'a Subject<'a>,
+    pub(crate) context: &'a Context,
     pub(crate) survey: &'a Survey,
     pub(crate) acceptance: &'a Acceptance,
 }
@@ -42,6 +44,7 @@ rules! {
     Source Always |at, all| all.extend(super::source::findings(at.subject));
     Agreement Always |at, all| all.extend(super::agreement::findings(at.subject));
     Trouble Selects |at, all| all.extend(super::trouble::findings(at.subject, at.survey));
+    Frozen Selects |at, all| all.extend(frozen::findings(at.subject, &at.context.lost_brokers));
     Topics Selects |at, all| {
         all.extend(super::topics::findings(at.subject, at.survey, at.acceptance));
     };

@@ -24,6 +24,8 @@ pub enum Trait {
     /// Many causes have this result. Beside a more specific finding about the same node, text and
     /// page leave its advice out.
     Symptom,
+    /// The load of a reassignment can have this result.
+    Overload,
     /// Messages may be lost. Such advice stands above all other advice, in the order of the table.
     Loss,
     /// The advice can be to stop or to restart the brokers of the finding.
@@ -39,6 +41,7 @@ pub(crate) enum Rule {
     Source,
     Agreement,
     Trouble,
+    Frozen,
     Topics,
     Moves,
     Cluster,
@@ -95,16 +98,17 @@ macro_rules! checks {
 
 checks! {
     is_advice = false {
-        /// A broker is fenced, or is shutting down and missing from ISRs.
-        BrokerDown "broker-down" Trouble [Metadata] +Restarts => KraftBrokersFenced;
+        /// A broker is fenced, or is shutting down and missing from ISRs. While the quorum has no
+        /// leader, also a broker whose port does not respond.
+        BrokerDown "broker-down" Trouble|Frozen [Metadata] +Restarts => KraftBrokersFenced;
         /// Partitions have replicas on an unregistered broker id.
         BrokerUnregistered "broker-unregistered" Trouble [Log];
         /// A broker sends heartbeats, but its disk hangs or its followers cannot reach it.
-        BrokerSick "broker-sick" Trouble [Leader Samples] +Restarts => KraftBrokerSick;
+        BrokerSick "broker-sick" Trouble [Leader Samples] +Restarts +Overload => KraftBrokerSick;
         /// Writes with `acks=all` wait for one follower.
-        BrokerSlow "broker-slow" Outages [Delays] +Restarts => KraftBrokerSlow;
+        BrokerSlow "broker-slow" Outages [Delays] +Restarts +Overload => KraftBrokerSlow;
         /// A broker took 2 s or more for a simple request, and four times as long as its peers.
-        BrokerUnresponsive "broker-unresponsive" Responses [Responses];
+        BrokerUnresponsive "broker-unresponsive" Responses [Responses] +Overload;
         /// A fenced broker responds to clients, but cannot reach the active controller.
         BrokerCutOff "broker-cut-off" Trouble [Settings] +Restarts => KraftBrokersFenced;
         /// Two attempts to reach a broker on the `--bootstrap-server` listener failed. If no
@@ -116,7 +120,8 @@ checks! {
         SettingConflict "setting-conflict" Outages|Conflicts [Settings VoterSettings Coordinators]
             +Cause +Explains +Restarts;
         /// Replication stalls at every broker, which points to a common cause.
-        ReplicationBroken "replication-broken" Conflicts [LogEnds Samples] +Cause +Explains;
+        ReplicationBroken "replication-broken" Conflicts [LogEnds Samples] +Cause +Explains
+            +Overload;
         /// `__consumer_offsets` does not exist, and `offsets.topic.replication.factor` exceeds the
         /// number of brokers.
         GroupsImpossible "groups-impossible" Limits [AllTopics Settings];
@@ -140,7 +145,7 @@ checks! {
         /// A voter of a dynamic quorum and another running node have the same `node.id`.
         SharedId "shared-id" Quorum [Leader] => KraftNodesDisagree;
         /// A running broker's out-of-sync replicas make no progress.
-        ReplicaStuck "replica-stuck" Trouble [LogEnds] +Guess => KraftReplicaStuck;
+        ReplicaStuck "replica-stuck" Trouble [LogEnds] +Guess +Overload => KraftReplicaStuck;
         /// A broker is not fenced yet, but has fetched no metadata for 5 s.
         BrokerSilent "broker-silent" Trouble [Metadata Leader] +Symptom;
         /// A broker has not fetched from the quorum's new leader yet; the verdict is Unknown.
@@ -158,10 +163,10 @@ checks! {
         /// A broker has lost a log directory.
         DirectoryOffline "directory-offline" Trouble [Metadata] +Restarts;
         /// A running broker has replicas outside the ISR.
-        ReplicaLagging "replica-lagging" Trouble [Metadata] +Symptom
+        ReplicaLagging "replica-lagging" Trouble [Metadata] +Symptom +Overload
             +Guess => KraftPartitionsUnderReplicated;
         /// Several followers are running, but none is in sync.
-        FollowersLagging "followers-lagging" Trouble [Metadata] +Symptom
+        FollowersLagging "followers-lagging" Trouble [Metadata] +Symptom +Overload
             +Guess => KraftPartitionsUnderReplicated;
         /// All brokers of an offline partition are running, but none is eligible to lead.
         NoCandidate "no-candidate" Trouble [Metadata] => KraftPartitionsOffline;
@@ -179,13 +184,14 @@ checks! {
         Incomplete "incomplete" Quorum|Source [] => KraftViewIncomplete;
         /// The brokers may hide topics or have stale metadata, or no bootstrap broker responds.
         PartialView "partial-view" Source [Metadata] => KraftViewIncomplete;
-        /// A kraftd node is not ready.
+        /// A kraftd node is not ready, or a voter is starting or stopping.
         NotReady "not-ready" Quorum [OwnViews] +Symptom => KraftNodeNotReady;
         /// A voter or a broker has committed records that the leader lacks.
         MetadataLost "metadata-lost" Quorum|Source [OwnViews];
         /// The certificate of a kraftd node expires soon, or has expired.
         Certificate "certificate" Quorum [OwnViews] => KraftCertificateExpires;
-        /// No node responded as leader.
+        /// No node responded as leader. Degraded during a handover or the first start of a cluster,
+        /// and otherwise Critical.
         NoLeader "no-leader" Quorum [Leader] => KraftNoLeader;
         /// The metadata logs of the voters have diverged.
         TwoHistories "two-histories" Quorum [OwnViews];
@@ -200,7 +206,8 @@ checks! {
         OtherMetadata "other-metadata" Quorum [Storage];
         /// The disk of a kraftd node has completed no write for a fetch timeout.
         SlowDisk "slow-disk" Quorum [OwnViews];
-        /// A kraftd voter is recovering after a data loss, restore or quorum move.
+        /// A kraftd voter is recovering: its directory is new, restored or damaged, or the quorum
+        /// has moved.
         Recovering "recovering" Quorum [OwnViews];
         /// A voter has lagged for 5 s, has never caught up with this leader, or runs kraftd and has
         /// not fetched since its start.

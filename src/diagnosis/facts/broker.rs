@@ -86,4 +86,19 @@ impl BrokerFacts {
     pub const fn is_replication_measured(&self) -> bool {
         self.watched_ms >= WATCH_MS && self.replication.gap().is_none()
     }
+
+    /// Whether the broker responds or replicates more slowly than its peers.
+    pub(crate) fn is_slow(&self) -> bool {
+        let replication = self.replication.value();
+        matches!(self.slow_response.value(), Some(Some(_)))
+            || replication.is_some_and(|replication| replication.slowness.is_some())
+    }
+
+    pub(crate) fn forget_slowness(&mut self) {
+        self.slow_response = self.slow_response.map(|_| None);
+        self.replication = self.replication.map(|replication| Replication {
+            slowness: None,
+            progress: replication.progress.clone(),
+        });
+    }
 }

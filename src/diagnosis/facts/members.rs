@@ -9,6 +9,7 @@ use kraftd_core::types::features::{METADATA_VERSION, MetadataVersion};
 use kraftd_core::types::report::Refusal;
 use kraftd_core::types::{Epoch, NodeId, Offset, Timestamp, Uuid, majority};
 
+use super::phase::NodePhase;
 use super::quorum::{Member, QuorumView};
 use super::voter::{Answer, VoterFacts, Way, address_of};
 
@@ -43,6 +44,7 @@ pub struct Controller<'a> {
     pub progress: Option<Member>,
     /// The time since another controller last had contact with it.
     pub silent_ms: Option<u64>,
+    pub phase: NodePhase,
 }
 
 /// What the leader knows of these replicas.
@@ -197,6 +199,12 @@ impl<'a> Quorum<'a> {
         Vec::from_iter(java.map(|member| member.id))
     }
 
+    /// Whether a controller that responds knows this voter to be kraftd.
+    pub fn is_known_as_kraftd(&self, id: NodeId) -> bool {
+        self.own_views()
+            .any(|own| own.report.kraftd_voters.contains(&id))
+    }
+
     /// The cluster of a node that does not belong to this one.
     pub fn other_cluster<'v>(&self, view: &'v VoterFacts) -> Option<&'v str> {
         let id = view.cluster_id.as_deref();
@@ -245,13 +253,15 @@ impl<'a> Quorum<'a> {
         let progress = progress.filter(|_| !is_retired);
         let entries = self.views.iter().flat_map(|(_, it)| &it.voters);
         let silences = entries.filter_map(|it| it.silent_ms.filter(|_| it.key.id == id));
+        let view = at_address.or_else(|| responded.map(|it| it.1));
         Controller {
             id,
             voter,
             address,
             answer,
             error,
-            view: at_address.or_else(|| responded.map(|it| it.1)),
+            view,
+            phase: NodePhase::of_controller(answer, view),
             progress,
             silent_ms: progress
                 .and_then(|it| it.fetch_age_ms)

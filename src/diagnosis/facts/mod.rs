@@ -23,6 +23,7 @@ pub mod meter;
 pub(super) mod missing;
 pub mod needs;
 pub mod node;
+pub mod phase;
 pub(super) mod producer_ids;
 pub(super) mod progress;
 pub mod quorum;

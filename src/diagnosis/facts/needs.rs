@@ -5,6 +5,7 @@ use kraftd_core::controller::safeguards::SickBrokerAction;
 use kraftd_core::types::format::count;
 
 use super::broker_view::BrokerView;
+use super::layout::TRANSACTIONS;
 use super::meter::{
     coordinators, disks, entrance, file, in_force, replication, responses, transactions,
 };
@@ -73,6 +74,11 @@ needs! {
 }
 
 impl Need {
+    /// Whether such facts come from the controllers, or need their log for a comparison.
+    pub(crate) const fn is_of_controllers(self) -> bool {
+        self.is_of_quorum() || matches!(self, Self::Log | Self::History | Self::InForce)
+    }
+
     /// In an image, a missing fact of this kind looks like a default. So a rule that needs the
     /// fact can find something that is not true.
     pub const fn misleads_if_missing(self) -> bool {
@@ -89,6 +95,19 @@ pub struct Gap {
     pub need: Need,
     pub reason: Reason,
     pub place: Place,
+}
+
+impl Gap {
+    /// Whether access, a config or a retry could bring the facts. Otherwise their checks cannot
+    /// apply to this cluster: the Java controller does not report them, too few brokers exist, or
+    /// no client has ever used a transaction.
+    pub(crate) fn can_close(&self, subject: &Subject<'_>) -> bool {
+        let is_unsupported = self.need.is_of_quorum() && self.reason == Reason::Unsupported;
+        let lacks_brokers = self.need == Need::Delays && !replication::can_compare(subject);
+        let is_unused = self.need == Need::Transactions
+            && subject.image().topic_by_name(TRANSACTIONS).is_none();
+        !is_unsupported && !lacks_brokers && !is_unused
+    }
 }
 
 /// The changes that an observer sees at the brokers lack their causes.

@@ -32,6 +32,8 @@ pub struct Heard {
     /// The [`leadership`] of this node when it asked.
     pub under: Option<(NodeId, Epoch)>,
     pub view: Result<VoterFacts, Reason>,
+    /// How long ago this node last saw the voter down, or saw a new process of it register.
+    pub returned_ms: Option<u64>,
 }
 
 pub fn leadership(status: &Status) -> Option<(NodeId, Epoch)> {
@@ -85,11 +87,13 @@ pub fn answers(
         .filter(|voter| voter.id != status.node_id);
     all.extend(others.filter_map(|voter| {
         let address = HostPort::parse(voter.address.as_deref()?)?;
-        let view = view_of(status, voter, &address, heard.get(&voter.id));
+        let heard = heard.get(&voter.id);
+        let view = view_of(status, voter, &address, heard);
         Some(Answer {
             address,
             way: Way::Watched(voter.id),
             view,
+            returned_ms: heard.and_then(|heard| heard.returned_ms),
         })
     }));
     let servers = status
@@ -104,6 +108,7 @@ pub fn answers(
             address,
             way: Way::Given,
             view,
+            returned_ms: None,
         })
     }));
     all.extend(servers);
@@ -139,6 +144,7 @@ fn own_answer(status: &Status, report: NodeReport) -> Option<Answer> {
         address,
         way: Way::Watched(status.node_id),
         view: Ok(view),
+        returned_ms: None,
     })
 }
 
@@ -168,12 +174,17 @@ fn view_of(
 ) -> Result<VoterFacts, Reason> {
     let mut last = heard.map_or(Err(Reason::Unanswered), |heard| heard.view.clone());
     let leads = status.leader == Some(voter.id);
-    if let Ok(view) = &mut last
-        && (leads || heard.is_some_and(|heard| heard.under != leadership(status)))
-    {
+    let precedes_election = heard.is_some_and(|heard| heard.under != leadership(status));
+    match &mut last {
         // An answer from before an election would contradict the present leader.
-        (view.hint, view.replication) = (None, None);
+        Ok(view) if leads || precedes_election => (view.hint, view.replication) = (None, None),
+        // In a rolling restart, the voter has returned since, and has let the leader stop.
+        Err(Reason::Failed(call)) if precedes_election && call.step <= CallStep::Connect => {
+            last = Err(Reason::Unanswered);
+        }
+        _ => {}
     }
+
     if let Some(response) = status.leader_answer.clone().filter(|_| leads) {
         let mut view = last.unwrap_or_default();
         view.add_response(response, address);

@@ -15,6 +15,9 @@ use super::timeline::{BrokerEvent, Timeline};
 
 /// A broker that is fenced for this long was probably retired.
 const RETIRED_MS: u64 = 3_600_000;
+/// A broker that is still fenced so long after its registration needs a look, even if it only
+/// recovers large logs.
+const START_MS: u64 = 300_000;
 /// So many starts within this time are a loop.
 const RESTARTS_MIN: usize = 4;
 const RESTARTS_MS: u64 = 1_800_000;
@@ -117,6 +120,14 @@ impl<'a> Subject<'a> {
         matches!(
             self.timeline.broker_state(id),
             Some((_, BrokerEvent::Registered))
+        )
+    }
+
+    /// Whether the broker has registered minutes ago, and has not become active since.
+    pub(crate) fn is_start_overdue(&self, id: i32) -> bool {
+        matches!(
+            self.timeline.broker_state(id),
+            Some((time, BrokerEvent::Registered)) if age_ms(time, self.as_of) >= START_MS
         )
     }
 

@@ -372,6 +372,8 @@ impl Timeline {
         }
         let event = match (it.fenced, self.broker_state(id)) {
             (1, Some((_, BrokerEvent::BeganShutdown))) => BrokerEvent::ShutDown,
+            // The Java controller fences such a broker again when its session ends.
+            (1, Some((_, BrokerEvent::ShutDown))) => return,
             (1, _) if led => BrokerEvent::FellSilent,
             (1, _) => BrokerEvent::Fenced,
             (-1, _) => BrokerEvent::Unfenced,

@@ -15,6 +15,8 @@ pub struct Answer {
     pub address: HostPort,
     pub way: Way,
     pub view: Result<VoterFacts, Reason>,
+    /// See [`super::node::Heard::returned_ms`]. A command has not watched the controller.
+    pub returned_ms: Option<u64>,
 }
 
 /// How this process has come to an answer.
@@ -108,6 +110,7 @@ impl VoterFacts {
             address: own.map_or_else(|| broker.clone(), |(address, _)| address),
             way: Way::Forwarded,
             view: Ok(view),
+            returned_ms: None,
         })
     }
 

@@ -73,6 +73,11 @@ impl Remedy {
                 &["--election-type", "preferred", "--all-topic-partitions"],
             )?,
             Action::CancelReassignments(moves) => return at.cancel(moves),
+            Action::ThrottleReassignments(moves, rate) => {
+                let targets = moves.iter().map(|(name, replicas)| (name, replicas));
+                let file = CommandLine::write_file(PLAN_FILE, &plan(targets));
+                return Ok(vec![file, at.execute()?.option("--throttle", rate)]);
+            }
             Action::CreateTopic {
                 name,
                 partitions,

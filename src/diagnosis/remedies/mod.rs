@@ -64,6 +64,8 @@ pub enum Action {
     ElectPreferred,
     /// Each partition with its present replicas.
     CancelReassignments(Vec<(PartitionName, Vec<i32>)>),
+    /// Each partition with its target replicas, and the rate in bytes per second.
+    ThrottleReassignments(Vec<(PartitionName, Vec<i32>)>, u64),
     CreateTopic {
         name: String,
         partitions: usize,
@@ -112,7 +114,8 @@ names! {
     WaitFor "wait" Inspect "inspect-broker" Drain "drain-broker" Abandon "abandon-partition"
     ElectUnclean "elect-unclean" ElectPreferred "elect-preferred"
     CompareReplicas "compare-replicas" AwaitComparison "await-comparison"
-    CancelReassignments "cancel-reassignments" CreateTopic "create-topic"
+    CancelReassignments "cancel-reassignments" ThrottleReassignments "throttle-reassignments"
+    CreateTopic "create-topic"
     SetConfig | SetConfigs "set-config"
     DeleteConfigs "delete-configs" SetQuota "set-quota" AddAcl "add-acl" RemoveAcl "remove-acl"
     UnregisterBroker "unregister-broker" UpgradeFeature "upgrade-feature"

@@ -163,7 +163,7 @@ impl Question<'_> {
         answer: &Answer,
         starting: &BTreeSet<i32>,
     ) -> Vec<String> {
-        let mut lines = text::yes(evidence.quorum(), &answer.nodes, &answer.forecast, self);
+        let mut lines = text::yes(evidence, &answer.nodes, &answer.forecast, self);
         lines.extend(text::starting(&(starting & &answer.nodes)));
         lines.extend(text::warnings(evidence, &answer.nodes));
         lines.extend(limits::warning(evidence));

@@ -276,11 +276,12 @@ pub(super) fn doubted(
 }
 
 pub(super) fn yes(
-    quorum: &QuorumView,
+    evidence: Evidence<'_>,
     nodes: &BTreeSet<i32>,
     forecast: &Forecast,
     question: &Question<'_>,
 ) -> Vec<String> {
+    let quorum = evidence.quorum();
     let verb = if question.removes { "leave" } else { "stop" };
     let mut first = format!("The cluster can let {} {verb}", named("node", nodes));
     if forecast.leaders > 0 {
@@ -294,7 +295,8 @@ pub(super) fn yes(
         );
     }
     let mut lines = vec![first + "."];
-    let sick = quorum.diagnoses().into_values();
+    let diagnoses = quorum.diagnoses().into_values();
+    let sick = diagnoses.filter(|it| !evidence.facts.may_be_saturated(evidence.image, it));
     for it in sick.filter(|it| it.illness.is_grave() && nodes.contains(&it.broker.0)) {
         let how = match it.illness {
             Illness::Hung => " Use SIGKILL: SIGTERM may never finish.",

@@ -5,6 +5,7 @@ mod applications;
 mod causes;
 mod clients;
 mod comparisons;
+mod context;
 mod elect;
 mod entries;
 mod in_force;

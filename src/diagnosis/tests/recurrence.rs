@@ -103,6 +103,22 @@ fn second_crash_is_kept_but_not_a_second_clean_restart() {
 }
 
 #[test]
+fn first_start_is_no_failure_but_a_crash_after_a_clean_restart_is_one() {
+    let mut node = Node::new();
+    node.cluster.register(4, '-', 29);
+    assert_eq!(node.watch(4).findings[0].check, Check::BrokerDown);
+    node.cluster.change_broker(4, -1, 0);
+    node.watch(4);
+    node.restart(4, true);
+    node.watch(4);
+
+    node.restart(4, false);
+    assert_eq!(node.watch(4).severity, Severity::Healthy);
+    node.restart(4, false);
+    assert_eq!(node.watch(4).severity, Severity::Degraded);
+}
+
+#[test]
 fn present_problem_leads_the_summary_before_a_worse_absent_one() {
     // The absent problem is at another node, or at the same one.
     for id in [2, 3] {

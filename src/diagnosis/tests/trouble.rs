@@ -52,8 +52,10 @@ fn broker_is_described_by_its_last_event() {
     starts(&cluster, "Broker 2 began to shut down at");
     cluster.change_broker(2, 1, 0);
     starts(&cluster, "Broker 2 was shut down at");
+    cluster.change_broker(2, 1, 0);
+    starts(&cluster, "Broker 2 was shut down at");
     cluster.register(2, '-', 29);
-    starts(&cluster, "Broker 2 is still fenced after its start at");
+    starts(&cluster, "Broker 2 is not active yet: it began to start at");
     cluster.change_broker(2, -1, 0);
     starts(
         &cluster,

@@ -207,9 +207,16 @@ impl Live {
             .refusals
             .iter()
             .filter(|refusal| refusal.controller == status.node_id);
+        let implementations = status.is_kraftd.iter();
+        let kraftd_voters = implementations
+            .filter(|(id, is_kraftd)| **is_kraftd && **id != status.node_id)
+            .map(|(id, _)| *id);
+
         NodeReport {
             refusals: refusals.cloned().collect(),
-
+            uptime_ms: Some(status.uptime_ms),
+            is_stopping: status.is_stopping,
+            kraftd_voters: kraftd_voters.collect(),
             protections: self
                 .protections()
                 .map(|own| own.to_vec())

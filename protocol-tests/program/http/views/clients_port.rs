@@ -71,8 +71,13 @@ fn log_of_a_deleted_topic_is_not_hidden_and_the_healthy_answer_is_short() {
     let lines = Vec::from_iter(text.lines().take_while(|line| !line.is_empty()));
     let (not_covered, others) = lines.split_last().unwrap();
     assert!(
-        others.len() <= 3 && others.iter().all(|line| line.len() < 80),
+        others.len() <= 3 && others.iter().all(|line| line.len() < 100),
         "{text}"
+    );
+    assert_eq!(
+        others[2],
+        "Not checked: the controllers and their metadata log (needs a reachable \
+         --bootstrap-controller)."
     );
     assert!(
         not_covered.starts_with("Not covered:") && not_covered.ends_with("recent changes."),

@@ -14,6 +14,8 @@ use kraftd_diagnosis::facts::voter::{VoterFacts, address_of};
 
 use super::*;
 
+mod phases;
+
 const NOW: i64 = 1_000_000;
 
 fn key(id: i32, directory: u128) -> ReplicaKey {
@@ -70,6 +72,7 @@ impl Survey {
         let answer = |id| Answer {
             address: address_of(&endpoint(id)),
             way: Way::Given,
+            returned_ms: None,
             view: Ok(VoterFacts {
                 id: Some(NodeId(id)),
                 cluster_id: Some("c".to_owned()),
@@ -154,6 +157,7 @@ fn wrong_advertised_address_of_a_running_voter_is_named() {
     survey.0.push(Answer {
         address,
         way: Way::Advertised,
+        returned_ms: None,
         view: Err(refused()),
     });
     survey.shows(&["unreachable-endpoint"], "advertised address host9:9093");
@@ -189,6 +193,7 @@ fn behind_a_port_forward_only_the_reports_of_nodes_count() {
         survey.0.push(Answer {
             address: address_of(&endpoint(9)),
             way: Way::Given,
+            returned_ms: None,
             view,
         });
         survey
@@ -223,6 +228,7 @@ fn voters_that_miss_each_other_are_not_behind_a_port_forward() {
             survey.0.push(Answer {
                 address: address_of(&(format!("given{id}"), 9093)),
                 way: Way::Given,
+                returned_ms: None,
                 view: Ok(view),
             });
         }

@@ -1,11 +1,10 @@
 //! A broker that stays in sync, and so delays each write with acks=all.
 
 use kraftd_core::records::readings::Slowness;
-use kraftd_core::types::format::{age_ms, list};
+use kraftd_core::types::format::list;
 use kraftd_core::types::{NodeId, NoteKind, quote};
 
 use crate::checks::table::Check;
-use crate::facts::meter::WARM_UP_MS;
 use crate::facts::meter::job::LATE_MS;
 use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
@@ -24,10 +23,7 @@ fn finding(subject: &Subject<'_>, slow: &Slowness) -> Option<Finding> {
         .image()
         .broker(NodeId(id))
         .filter(|broker| broker.is_active())?;
-    let started = subject.timeline.broker_state(id);
-    if started.is_some_and(|(time, _)| age_ms(time, subject.as_of) < WARM_UP_MS)
-        || subject.quorum().has_note(broker.id, NoteKind::Sick)
-    {
+    if subject.quorum().has_note(broker.id, NoteKind::Sick) {
         return None;
     }
     let evidence = format!(

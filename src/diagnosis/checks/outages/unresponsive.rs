@@ -1,11 +1,10 @@
 //! A broker that keeps its session, but lets its clients wait for seconds.
 
-use kraftd_core::types::format::{age_ms, span};
+use kraftd_core::types::format::span;
 use kraftd_core::types::{NodeId, NoteKind};
 
 use crate::checks::table::Check;
 use crate::facts::broker::SlowResponse;
-use crate::facts::meter::WARM_UP_MS;
 use crate::facts::subject::Subject;
 use crate::finding::Finding;
 use crate::remedies::Action;
@@ -21,15 +20,11 @@ pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     })
 }
 
-/// Whether the broker is expected to be slow, or has a finding that says more.
+/// Whether the broker has a finding that says more.
 fn is_explained(subject: &Subject<'_>, id: i32) -> bool {
     let registration = subject.image().broker(NodeId(id));
     let is_active = registration.is_some_and(|broker| broker.is_active());
-
-    let last_event = subject.timeline.broker_state(id);
-    let is_cold = last_event.is_some_and(|(time, _)| age_ms(time, subject.as_of) < WARM_UP_MS);
-
-    !is_active || is_cold || subject.quorum().has_note(NodeId(id), NoteKind::Sick)
+    !is_active || subject.quorum().has_note(NodeId(id), NoteKind::Sick)
 }
 
 fn finding(id: i32, slow: SlowResponse) -> Finding {

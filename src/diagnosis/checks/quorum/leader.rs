@@ -1,8 +1,9 @@
 //! Why the quorum has no leader, or none that commits.
 
 use kraftd_common::reason::PortSymptom;
+use kraftd_core::node::Status;
 use kraftd_core::types::conflict::HistoryConflict;
-use kraftd_core::types::format::list;
+use kraftd_core::types::format::{count, list};
 use kraftd_core::types::{Offset, majority};
 
 use super::voters::{
@@ -10,6 +11,7 @@ use super::voters::{
 };
 use crate::checks::histories::{self, Side};
 use crate::facts::members::{Controller, Quorum};
+use crate::facts::since::Since;
 use crate::facts::voter::VoterFacts;
 use crate::{Check, Finding, health};
 
@@ -56,6 +58,42 @@ pub(super) fn missing_leader(quorum: &Quorum<'_>) -> Option<Finding> {
         return cut_off(quorum, newest).or_else(|| Some(leader_from_outside(quorum, newest)));
     }
     Some(no_leader(quorum))
+}
+
+/// No voter of a new cluster has been elected yet.
+pub(super) fn first_election(quorum: &Quorum<'_>) -> Finding {
+    let voters = quorum.voters.len();
+    let what = match voters {
+        0 => {
+            "This controller has just started with an empty log, and knows no voter yet.".to_owned()
+        }
+        _ => format!(
+            "No leader responds yet. The controllers that respond have just started with empty \
+             logs; an election needs {} of {}.",
+            majority(voters),
+            count(voters, "voter")
+        ),
+    };
+    let advice = "In a new cluster, start the other voters. In an existing cluster, start them \
+                  with their original metadata directories; do not format them.";
+    finding(Check::NoLeader, what, advice)
+}
+
+/// This node expects a leader within seconds.
+pub(super) fn handover(status: &Status) -> Finding {
+    let what = if status.is_stopping {
+        "This node is stopping, and has no leader any more."
+    } else if status.last_progress.is_none() {
+        "This node is starting, and has not found the leader yet."
+    } else {
+        "This node had a leader until a moment ago, and waits for the next one."
+    };
+    let advice = "That is normal for a few seconds when a controller stops or starts. Stop no \
+                  other voter now.";
+    Finding {
+        since: Some(Since::exactly(status.leader_since)),
+        ..finding(Check::NoLeader, what.to_owned(), advice)
+    }
 }
 
 pub(super) fn no_leader(quorum: &Quorum<'_>) -> Finding {

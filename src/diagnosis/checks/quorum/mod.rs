@@ -9,6 +9,7 @@ use kraftd_core::types::Timestamp;
 
 use super::table::Check;
 use super::{node, refusals};
+use crate::context::QuorumPhase;
 use crate::facts::cluster::ClusterFacts;
 use crate::facts::members::Quorum;
 use crate::facts::since::Since;
@@ -23,11 +24,18 @@ pub fn contradictions(quorum: &Quorum<'_>, own: Option<&Status>) -> Vec<Finding>
     if split.is_some() && quorum.leader().is_none() {
         let members = quorum.members.iter().filter(|_| !quorum.is_outside);
         let missing = members.filter_map(|member| voters::unreachable(quorum, member));
-        return split.into_iter().chain(missing).collect();
+        let mut all = Vec::from_iter(split.into_iter().chain(missing));
+        voters::warn_of_fatal_faults(quorum, own, &mut all);
+        return all;
     }
-    let no_leader = match own {
-        Some(status) => lost_leader(quorum, status),
-        None => leader::missing_leader(quorum),
+
+    let phase = QuorumPhase::of(quorum, own);
+    let no_leader = match (phase, own) {
+        (QuorumPhase::Forming, _) => Some(leader::first_election(quorum)),
+        (QuorumPhase::HandingOver, Some(status)) => Some(leader::handover(status)),
+        (QuorumPhase::Leaderless, Some(status)) => Some(lost_leader(quorum, status)),
+        (_, Some(_)) => None,
+        (_, None) => leader::missing_leader(quorum),
     };
     let mut all = Vec::from_iter(no_leader.or_else(|| leader::waits_for_leaders_disk(quorum)));
     all.extend(split);
@@ -38,17 +46,21 @@ pub fn contradictions(quorum: &Quorum<'_>, own: Option<&Status>) -> Vec<Finding>
             .flat_map(|member| voters::of_member(quorum, member)),
     );
     all.extend(voters::other_addresses(quorum));
+
+    // A voter of a new cluster has no log that its start could harm.
+    if phase != QuorumPhase::Forming {
+        voters::warn_of_fatal_faults(quorum, own, &mut all);
+    }
     all
 }
 
-/// A node knows from its fetches whether it has a leader, unless its disk keeps it from fetching.
-fn lost_leader(quorum: &Quorum<'_>, status: &Status) -> Option<Finding> {
-    let can_fetch = status.source.is_none() && status.disk_overdue_ms.is_none();
-    (can_fetch && status.leader.is_none() && quorum.leader().is_none()).then(|| Finding {
+/// A node knows since when it has had no leader.
+fn lost_leader(quorum: &Quorum<'_>, status: &Status) -> Finding {
+    Finding {
         text: node::no_leader(status, status.at),
         since: Some(Since::exactly(status.leader_since)),
         ..leader::no_leader(quorum)
-    })
+    }
 }
 
 fn own_status(facts: &ClusterFacts) -> Option<&Status> {
@@ -85,11 +97,12 @@ pub fn findings(facts: &ClusterFacts, now: Timestamp) -> Vec<Finding> {
     let mut all = contradictions(&quorum, own);
     let is_hidden = |found: &Finding| matches!(found.check, Check::OutOfReach | Check::Denied);
     let is_unknown = own.is_none() && (quorum.views.is_empty() || all.iter().any(is_hidden));
-    let is_leaderless = is_leaderless(&quorum, &all);
+    let is_outage =
+        is_leaderless(&quorum, &all) && !QuorumPhase::of(&quorum, own).is_in_transition();
     for found in all.iter_mut().filter(|found| found.is_problem()) {
         if is_unknown {
             found.severity = Severity::Unknown;
-        } else if is_leaderless || found.check == Check::CommitsStalled {
+        } else if is_outage || found.check == Check::CommitsStalled {
             found.severity = Severity::Critical;
         }
     }

@@ -1,6 +1,7 @@
 //! What is wrong with single controllers, each with its remedy.
 
 use kraftd_common::reason::{CallStep, PortSymptom};
+use kraftd_core::node::Status;
 use kraftd_core::raft::VoterView;
 use kraftd_core::types::features::METADATA_VERSION;
 use kraftd_core::types::format::span;
@@ -10,6 +11,7 @@ use kraftd_core::types::{NodeId, ReplicaKey, counted};
 use crate::checks::agreement;
 use crate::checks::histories::{self};
 use crate::facts::members::{Controller, Quorum};
+use crate::facts::phase::NodePhase;
 use crate::facts::voter::{Answer, VoterFacts, Way};
 use crate::remedies::Action;
 use crate::{Check, Finding, Severity, health};
@@ -44,8 +46,7 @@ pub(super) fn of_member(
         .or_else(|| other_directory(quorum, member))
         .or_else(|| slow_disk(member))
         .or_else(|| recovering(member))
-        .or_else(|| other_leader(quorum, member))
-        .or_else(|| lag(quorum, member))
+        .or_else(|| progress(quorum, member))
         .or_else(|| not_voting(quorum, member));
     let contact = match quorum.is_outside || (quorum.is_watched() && member.voter.is_none()) {
         true => wrong_address(quorum, member).or_else(|| reported_silent(quorum, member)),
@@ -64,6 +65,41 @@ pub(super) fn of_member(
         controller: found.controller.or(Some(id)),
         ..found
     })
+}
+
+/// Whether a controller follows the leader. What the leader and the other voters know of a starting
+/// one may be about its earlier process, so it only shows that the start has not ended.
+fn progress(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
+    let behind = other_leader(quorum, member).or_else(|| lag(quorum, member));
+
+    let what = match member.phase {
+        NodePhase::Starting if behind.is_some() || is_missed(quorum, member) => {
+            "has just started or reconnected, and has not fully joined the quorum yet"
+        }
+        NodePhase::Stopping => "is stopping",
+        _ => return behind,
+    };
+    let noun = member.voter.map_or("Controller", |_| "Voter");
+    let advice = format!("{KEEP_OTHER_VOTERS} This takes a few seconds.");
+    Some(Finding {
+        warning: Some(KEEP_OTHER_VOTERS),
+        ..finding(
+            Check::NotReady,
+            format!("{noun} {} {what}.", member.id),
+            &advice,
+        )
+    })
+}
+
+/// Whether another voter has not reconnected to a running one yet.
+fn is_missed(quorum: &Quorum<'_>, member: &Controller<'_>) -> bool {
+    let mut entries = quorum.views.iter().flat_map(|(_, view)| &view.voters);
+    runs(quorum, member) && entries.any(|entry| entry.key.id == member.id && is_silent(entry))
+}
+
+/// Whether the controller that reports this entry has long waited for that voter.
+fn is_silent(entry: &VoterView) -> bool {
+    entry.silent_ms.map(i64::unsigned_abs) >= Some(DELAY_MS_MAX)
 }
 
 fn other_history(member: &Controller<'_>, has_java: bool) -> Option<Finding> {
@@ -161,10 +197,37 @@ const fn next_step(symptom: Option<PortSymptom>) -> &'static str {
     }
 }
 
-/// Adds the warning for a start of a voter that may run Java.
-fn warn_of_fatal_fault(finding: &mut Finding) {
-    finding.advice += &format!(" {AFTER_FATAL_FAULT}");
-    finding.warning = Some(AFTER_FATAL_FAULT);
+/// Adds the warning for a start to the finding of each missing voter that may run Java.
+pub(super) fn warn_of_fatal_faults(
+    quorum: &Quorum<'_>,
+    own: Option<&Status>,
+    findings: &mut [Finding],
+) {
+    for finding in findings {
+        let mut members = quorum.members.iter();
+        let Some(member) = members.find(|member| Some(member.id.0) == finding.controller) else {
+            continue;
+        };
+
+        let may_have_ended = finding.check == Check::Unreachable
+            && !quorum.is_outside
+            && member.error.is_some()
+            && wrong_process(quorum, member).is_none()
+            && symptom(member) != Some(PortSymptom::Silent);
+        if may_have_ended && may_run_java(quorum, own, member.id) {
+            finding.advice += &format!(" {AFTER_FATAL_FAULT}");
+            finding.warning = Some(AFTER_FATAL_FAULT);
+        }
+    }
+}
+
+fn may_run_java(quorum: &Quorum<'_>, own: Option<&Status>, id: NodeId) -> bool {
+    let seen_as_kraftd = own.and_then(|status| status.is_kraftd.get(&id).copied());
+    match seen_as_kraftd {
+        Some(is_kraftd) => !is_kraftd,
+        None if quorum.is_known_as_kraftd(id) => false,
+        None => quorum.leader().is_none() || !quorum.java_voters().is_empty(),
+    }
 }
 
 pub(super) fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
@@ -202,13 +265,10 @@ pub(super) fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Optio
         return Some(finding(Check::Unreachable, what, advice));
     }
 
-    let mut found = finding(Check::Unreachable, what, next_step(symptom(member)));
-    let may_run_java = quorum.leader().is_none() || !quorum.java_voters().is_empty();
-    let may_have_ended = symptom(member) != Some(PortSymptom::Silent);
-    if may_run_java && may_have_ended {
-        warn_of_fatal_fault(&mut found);
-    }
-    Some(found)
+    Some(Finding {
+        controller: Some(id.0),
+        ..finding(Check::Unreachable, what, next_step(symptom(member)))
+    })
 }
 
 /// The advice if a process runs at the address of an unreachable member, so that a start is
@@ -352,7 +412,8 @@ fn slow_disk(member: &Controller<'_>) -> Option<Finding> {
 pub(super) fn recovering(member: &Controller<'_>) -> Option<Finding> {
     let own = member.view?.own.as_ref()?;
     let what = format!(
-        "Node {} is recovering after a data loss, a restore or a quorum move.",
+        "Node {} is recovering: its metadata directory is new, restored or damaged, or the quorum \
+         has moved.",
         member.id
     );
     let advice = "Keep all other voters running. Its log shows what it is waiting for.";
@@ -480,16 +541,17 @@ fn broken_link(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
         let mut members = quorum.members.iter();
         // A wrong address has a finding of its own.
         members.any(|other| {
-            other.id == id && runs(quorum, other) && wrong_address(quorum, other).is_none()
+            other.id == id
+                && other.phase != NodePhase::Starting
+                && runs(quorum, other)
+                && wrong_address(quorum, other).is_none()
         })
     };
     let voters = member.voter.and(member.view)?.voters.iter();
     let mut voters = voters.filter(|it| it.key.id != member.id && runs(it.key.id));
-    let silent_ms = |it: &VoterView| it.silent_ms.map(i64::unsigned_abs);
-    let is_broken = |it: &VoterView| silent_ms(it) >= Some(DELAY_MS_MAX);
-    let other = voters.clone().find(|it| is_broken(it))?;
+    let other = voters.clone().find(|it| is_silent(it))?;
     // A voter that reaches a third one is probably intact.
-    let suspect = if voters.all(is_broken) {
+    let suspect = if voters.all(is_silent) {
         member.id
     } else {
         other.key.id
@@ -498,7 +560,7 @@ fn broken_link(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> 
         "Voter {} has had no response from voter {} for {}, although both are running.",
         member.id,
         other.key.id,
-        span(silent_ms(other)?)
+        span(other.silent_ms?.unsigned_abs())
     );
     let advice = "The log of the voter that gets no response has the address and the error: check \
                   host names, firewalls, certificates and credentials.";

@@ -157,9 +157,15 @@ pub(in crate::facts) fn missing_log_ends(subject: &Subject<'_>) -> Missing {
     }
 }
 
+/// Whether the cluster has enough brokers to show that one follower is slower than another.
+pub(in crate::facts) fn can_compare(subject: &Subject<'_>) -> bool {
+    subject.image().brokers().len() >= BROKERS_MIN
+}
+
 pub(in crate::facts) fn missing_delays(subject: &Subject<'_>) -> Missing {
-    match subject.has_followers() && subject.image().brokers().len() < BROKERS_MIN {
-        true => because(true, &format!("a comparison needs {BROKERS_MIN} brokers")),
-        false => missing_log_ends(subject),
+    if subject.has_followers() && !can_compare(subject) {
+        because(true, &format!("a comparison needs {BROKERS_MIN} brokers"))
+    } else {
+        missing_log_ends(subject)
     }
 }

@@ -39,6 +39,7 @@ pub(crate) async fn survey(
                     Way::Advertised
                 },
                 view: Err(Reason::Unanswered),
+                returned_ms: None,
             });
             let settings = settings.clone();
             tasks.spawn(async move { (at, view::read(&settings, &address, id).await) });

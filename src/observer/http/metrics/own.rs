@@ -120,7 +120,18 @@ fn node(out: &mut Text, facts: &Facts) {
 
 fn sick_brokers(out: &mut Text, facts: &Facts) {
     let all = facts.seen.cluster.quorum.diagnoses();
-    let count = |illness| all.values().filter(|it| it.illness == illness).count();
+
+    // The alert for an unreachable broker must not fire for one that a reassignment may saturate.
+    let cluster = &facts.seen.cluster;
+    let illnesses = Vec::from_iter(all.values().map(|diagnosis| {
+        if cluster.may_be_saturated(facts.seen.image(), diagnosis) {
+            Illness::Unknown
+        } else {
+            diagnosis.illness
+        }
+    }));
+
+    let count = |illness| illnesses.iter().filter(|it| **it == illness).count();
     let counts = Illness::ALL.map(|it| (it.name(), count(it)));
     let listed = facts
         .seen

@@ -65,9 +65,9 @@ fn coverage(verdict: &Verdict) -> Markup {
         @if let Some(line) = verdict.checked_line() {
             p.unchecked.dim { (line) " " (verdict.not_covered_line()) }
         }
-        @if let Some(line) = verdict.skipped_line() {
+        @if let Some(line) = verdict.blind_spots() {
             details #gaps.unchecked.dim {
-                summary { (line) "." }
+                summary { (prose(line)) "." }
                 @for what in verdict.gaps() { p { "Not checked: " (prose(what)) "." } }
             }
         }

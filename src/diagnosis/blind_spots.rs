@@ -1,0 +1,123 @@
+//! What a verdict could not see, and which flag or permission would add it, in one line.
+
+use kraftd_common::FailureKind;
+use kraftd_common::reason::{Reason, Right};
+use kraftd_core::types::format::list;
+
+use super::facts::needs::{Gap, Need};
+use super::facts::subject::Subject;
+
+/// What would give kraftd the missing facts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fix {
+    ReachControllers,
+    ClusterAction,
+    NameBrokers,
+    Permission(Right),
+    EnableQueries,
+    /// A command does not watch for long enough.
+    Observe,
+    /// A query has failed or has no answer yet, or a finding names the cause.
+    Unknown,
+}
+
+impl Fix {
+    fn of(subject: &Subject<'_>, gap: &Gap) -> Self {
+        let source = &subject.facts.source;
+        let view = source.broker_view();
+        let is_denied = source
+            .obstacle
+            .as_ref()
+            .is_some_and(|why| why.kind == FailureKind::Denied);
+
+        match (&gap.reason, gap.need) {
+            (Reason::Denied(right), _) => Self::Permission(*right),
+            (Reason::NotAsked, _) => Self::NameBrokers,
+            (Reason::TurnedOff, _) => Self::EnableQueries,
+            (Reason::Other(_), Need::Transactions) => Self::Observe,
+            (_, Need::TopicSettings) => Self::Permission(Right::DescribeTopicConfigs),
+            _ if view.is_some_and(|view| view.is_isolated()) => Self::Unknown,
+            (_, Need::AllTopics) => Self::Permission(Right::DescribeTopics),
+            (_, Need::Moves | Need::Leader) if view.is_some_and(|view| view.is_quorum_hidden()) => {
+                Self::Permission(Right::DescribeCluster)
+            }
+            (Reason::Other(_), need) if view.is_some() && need.is_of_controllers() => {
+                if is_denied {
+                    Self::ClusterAction
+                } else {
+                    Self::ReachControllers
+                }
+            }
+            _ => Self::Unknown,
+        }
+    }
+
+    const fn text(self) -> &'static str {
+        match self {
+            Self::ReachControllers => "needs a reachable --bootstrap-controller",
+            Self::ClusterAction => "needs CLUSTER_ACTION on the cluster",
+            Self::NameBrokers => "needs `kraftd status --bootstrap-server`",
+            Self::Permission(Right::DescribeCluster) => "needs DESCRIBE on the cluster",
+            Self::Permission(Right::DescribeConfigs) => "needs DESCRIBE_CONFIGS on the cluster",
+            Self::Permission(Right::DescribeTopics) => "needs DESCRIBE on all topics",
+            Self::Permission(Right::DescribeTopicConfigs) => "needs DESCRIBE_CONFIGS on all topics",
+            Self::Permission(Right::DescribeGroups) => {
+                "needs DESCRIBE on the groups with the prefix kraftd-probe-"
+            }
+            Self::Observe => "needs `kraftd observe`",
+            Self::EnableQueries => {
+                "turned off by kraftd.sick.broker.action or kraftd.election.compare.ms"
+            }
+            Self::Unknown => "`kraftd status --all` says why",
+        }
+    }
+}
+
+/// A few words that cover several kinds of facts, so that the line stays short.
+const fn area(need: Need) -> &'static str {
+    match need {
+        Need::Metadata => "partitions",
+        Need::Log => "metadata log",
+        Need::History => "past events",
+        Need::AllTopics => "hidden topics",
+        Need::Moves => "reassignments",
+        Need::TopicSettings => "topic configs",
+        Need::Leader => "quorum",
+        Need::Voters | Need::OwnViews | Need::Storage | Need::VoterSettings => "controllers",
+        Need::Disks => "disks",
+        Need::LogEnds | Need::Delays | Need::Samples => "replication",
+        Need::Settings | Need::InForce => "broker configs",
+        Need::Responses | Need::Entrance | Need::Certificates => "listeners",
+        Need::Coordinators => "group coordinators",
+        Need::Transactions => "open transactions",
+    }
+}
+
+/// Such as `Not checked: disks, replication (needs DESCRIBE on the cluster)`, without a full stop.
+/// `None` if each check that can apply to this cluster has its facts.
+pub(super) fn line(subject: &Subject<'_>, gaps: &[Gap]) -> Option<String> {
+    let mut groups = Vec::<(Fix, Vec<&str>)>::new();
+    for gap in gaps.iter().filter(|gap| gap.can_close(subject)) {
+        let fix = Fix::of(subject, gap);
+        let area = match fix {
+            Fix::ReachControllers | Fix::ClusterAction => "the controllers and their metadata log",
+            _ => area(gap.need),
+        };
+        match groups.iter_mut().find(|(known, _)| *known == fix) {
+            Some((_, areas)) if areas.contains(&area) => {}
+            Some((_, areas)) => areas.push(area),
+            None => groups.push((fix, vec![area])),
+        }
+    }
+    if groups.is_empty() {
+        return None;
+    }
+
+    let clauses = groups
+        .into_iter()
+        .map(|(fix, areas)| format!("{} ({})", list(areas), fix.text()));
+    Some(format!(
+        "Not checked: {}",
+        Vec::from_iter(clauses).join("; ")
+    ))
+}

@@ -1,0 +1,78 @@
+//! Whether a broker is starting, running, stopping or down, and whether that is planned.
+
+use kraftd_core::image::{Broker, BrokerPhase};
+use kraftd_core::types::format::age_ms;
+
+use crate::facts::meter::WARM_UP_MS;
+use crate::facts::phase::NodePhase;
+use crate::facts::subject::Subject;
+use crate::facts::timeline::BrokerEvent;
+
+/// For so long after a clean restart, a broker may catch up without that counting as a failure.
+const CATCH_UP_MS: u64 = 120_000;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct BrokerContext {
+    /// A broker that was only fenced for a while also passes through [`NodePhase::Starting`].
+    pub(super) phase: NodePhase,
+    /// Whether the phase belongs to a controlled shutdown, to the start after one, or to the
+    /// broker's first start.
+    pub(super) is_planned: bool,
+}
+
+impl BrokerContext {
+    pub(super) fn of(subject: &Subject<'_>, broker: &Broker) -> Self {
+        let id = broker.id.0;
+        let last_event = subject.timeline.broker_state(id);
+        let unchanged_ms = last_event.map(|(time, _)| age_ms(time, subject.as_of));
+        let is_newer_than = |limit_ms| unchanged_ms.is_some_and(|ms| ms < limit_ms);
+
+        let phase = match BrokerPhase::of(Some(broker)) {
+            BrokerPhase::Active if is_newer_than(WARM_UP_MS) => NodePhase::Starting,
+            BrokerPhase::Active => NodePhase::Running,
+            BrokerPhase::ShuttingDown => NodePhase::Stopping,
+            _ if subject.is_starting(id) && !subject.is_start_overdue(id) => NodePhase::Starting,
+            _ => NodePhase::Down,
+        };
+
+        let is_clean_start = last_start(subject, id) == Some(StartKind::Clean);
+        let is_planned = match phase {
+            NodePhase::Starting => is_clean_start,
+            NodePhase::Running => is_clean_start && is_newer_than(CATCH_UP_MS),
+            NodePhase::Stopping => true,
+            NodePhase::Down => matches!(last_event, Some((_, BrokerEvent::ShutDown))),
+        };
+
+        Self { phase, is_planned }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum StartKind {
+    /// The broker's first start, or one after a controlled shutdown.
+    Clean,
+    AfterFailure,
+}
+
+/// What preceded the registration of a broker. `None` if the broker has been fenced since.
+fn last_start(subject: &Subject<'_>, id: i32) -> Option<StartKind> {
+    let past = subject.timeline.broker(id)?;
+    let newest_first = past.events.iter().rev().map(|(_, event)| *event);
+    let mut events = newest_first.filter(|event| *event != BrokerEvent::LostDirectory);
+
+    let registration = match events.next()? {
+        BrokerEvent::Unfenced => events.next()?,
+        event => event,
+    };
+    if registration != BrokerEvent::Registered {
+        return None;
+    }
+
+    Some(match events.next() {
+        None
+        | Some(BrokerEvent::BeganShutdown | BrokerEvent::ShutDown | BrokerEvent::Unregistered) => {
+            StartKind::Clean
+        }
+        Some(_) => StartKind::AfterFailure,
+    })
+}

@@ -1,0 +1,184 @@
+//! Without a quorum leader, the metadata is frozen: a broker that dies stays the leader of its
+//! partitions, and a member of their ISRs. Only its port shows what its clients notice.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kraftd_common::reason::{FailedCall, PortSymptom, Reason};
+use kraftd_core::types::format::{count, form};
+
+use crate::checks::table::{Check, Trait};
+use crate::facts::broker::BrokerFacts;
+use crate::facts::condition::Condition;
+use crate::facts::listed::Listed;
+use crate::facts::subject::Subject;
+use crate::facts::survey::Scope;
+use crate::finding::{Effect, Finding, Severity};
+use crate::remedies::explain::Explanation;
+use crate::remedies::{Action, MayLose, Remedy};
+
+const QUORUM_FIRST: &str = "Restore the quorum first: without an active controller, no broker can \
+    finish its start, no ISR changes, and no partition gets a new leader.";
+
+/// The brokers that the metadata still lists as active, each with the failure at its port.
+pub(crate) type LostBrokers = BTreeMap<i32, FailedCall>;
+
+pub(super) fn lost_brokers(subject: &Subject<'_>) -> LostBrokers {
+    let registered = subject.image().brokers().values();
+    let unfenced = registered.filter(|broker| !broker.fenced);
+    let measured = Vec::from_iter(unfenced.filter_map(|broker| {
+        let id = broker.id.0;
+        Some((id, subject.facts.brokers.get(&id)?))
+    }));
+
+    // If no broker has ever responded, a tunnel or a firewall may hide all of them.
+    let has_responded = |broker: &BrokerFacts| {
+        broker.entrance.value().is_some() || broker.settings.value().is_some()
+    };
+    if !measured.iter().any(|(_, broker)| has_responded(broker)) {
+        return BTreeMap::new();
+    }
+
+    let lost = measured.into_iter();
+    lost.filter_map(|(id, broker)| Some((id, dead_port(broker)?.clone())))
+        .collect()
+}
+
+/// The latest query that no process at the broker's port has answered.
+fn dead_port(broker: &BrokerFacts) -> Option<&FailedCall> {
+    // A new connection outweighs the periodic queries, whose failures can be older.
+    if broker.entrance.value().is_some() {
+        return None;
+    }
+
+    let gaps = [
+        broker.entrance.gap(),
+        broker.disks.gap(),
+        broker.replication.gap(),
+    ];
+    gaps.into_iter().flatten().find_map(|reason| match reason {
+        Reason::Failed(call) if call.symptom.is_some() => Some(call),
+        _ => None,
+    })
+}
+
+/// One finding for each lost broker that concerns the question. [`defer_advice`] puts the quorum
+/// before its advice.
+pub(crate) fn findings(subject: &Subject<'_>, lost: &LostBrokers) -> Vec<Finding> {
+    lost.iter()
+        .filter(|(id, _)| subject.concerns(&[**id]))
+        .map(|(id, call)| lost_broker(subject, lost, *id, call))
+        .collect()
+}
+
+fn lost_broker(subject: &Subject<'_>, lost: &LostBrokers, id: i32, call: &FailedCall) -> Finding {
+    let (observed, next_step) = match call.symptom {
+        Some(PortSymptom::Refuses) => ("refuses connections", "Then start the broker."),
+        Some(PortSymptom::Silent) => (
+            "accepts connections, but does not respond",
+            "Check the broker's log, garbage collection and disks.",
+        ),
+        _ => (
+            "cannot be reached",
+            "Check that the broker's host is up, then DNS, the network and firewalls.",
+        ),
+    };
+    let text = format!(
+        "Broker {id} at {} {observed}, and no controller can fence it.",
+        call.address
+    );
+
+    let effects = effects(subject, lost, id);
+    let severities = effects.iter().map(|effect| Severity::of(effect.condition));
+    let severity = severities.fold(Severity::Degraded, Severity::min);
+    let topics = BTreeSet::from_iter(effects.iter().flat_map(|effect| effect.partitions.topics()));
+
+    Finding {
+        brokers: vec![id],
+        topics: topics.into_iter().cloned().collect(),
+        effects,
+        ..Finding::new(Check::BrokerDown, severity, text, next_step)
+    }
+}
+
+/// A leader needs the controller to drop a dead follower from the ISR. Until then, it waits for
+/// that follower.
+fn effects(subject: &Subject<'_>, lost: &LostBrokers, id: i32) -> Vec<Effect> {
+    let mut without_leader = Listed::default();
+    let mut blocked = Listed::default();
+    for found in subject.image().partitions_possibly_on(&[id]) {
+        if matches!(subject.scope, Scope::Topic(name) if name != found.topic.name()) {
+            continue;
+        }
+
+        let leader = found.state.leader();
+        let has_working_leader = leader >= 0 && !lost.contains_key(&leader);
+        if leader == id {
+            without_leader.add(subject.listed_max(), found);
+        } else if has_working_leader && found.state.isr().contains(&id) {
+            blocked.add(subject.listed_max(), found);
+        }
+    }
+
+    let have = form(without_leader.count, "has", "have");
+    let take = form(blocked.count, "takes", "take");
+    let all = [
+        (
+            Condition::Offline,
+            without_leader,
+            format!("{have} no working leader"),
+        ),
+        (
+            Condition::UnderMinIsr,
+            blocked,
+            format!("{take} no acks=all writes while this follower is down"),
+        ),
+    ];
+
+    let affected = all.into_iter().filter(|(_, listed, _)| listed.count > 0);
+    Vec::from_iter(affected.map(|(condition, partitions, what)| {
+        let count_text = format!("{} {what}", count(partitions.count, "partition"));
+        Effect {
+            condition,
+            text: format!("{count_text}: {}.", partitions.examples()),
+            count_text,
+            partitions,
+        }
+    }))
+}
+
+/// Whether the remedy works only through a decision of the active controller.
+fn waits_for_controller(remedy: &Remedy) -> bool {
+    match remedy.action {
+        Action::StartBroker(_)
+        | Action::RepairDirectory(_)
+        | Action::WaitFor(_)
+        | Action::AwaitComparison
+        | Action::CompareReplicas => true,
+        // The stop of a sick broker aims at a failover.
+        Action::StopBroker(_) => remedy.may_lose != MayLose::Nothing,
+        _ => false,
+    }
+}
+
+/// Replaces advice that would wait for the controller, or restart a broker that could not return.
+pub(super) fn defer_advice(finding: &mut Finding) {
+    if finding.remedies.iter().any(waits_for_controller) {
+        // A stop that keeps a broker from erasing other replicas must precede the quorum's return.
+        let is_stop = |remedy: &Remedy| matches!(remedy.action, Action::StopBroker(_));
+        let guards_data = |remedy: &Remedy| is_stop(remedy) && !waits_for_controller(remedy);
+        if !finding.remedies.iter().any(guards_data) {
+            finding.advice = format!("{QUORUM_FIRST} Then run `kraftd status` again.");
+            finding.remedies.clear();
+        }
+    } else if finding.is_problem() && finding.check.has(Trait::Restarts) {
+        finding.advice.insert_str(0, &format!("{QUORUM_FIRST} "));
+    }
+}
+
+/// The same for the remedies of one partition.
+pub(crate) fn defer_remedies(explanation: &mut Explanation) {
+    explanation.text += &format!(" {QUORUM_FIRST}");
+    explanation
+        .remedies
+        .retain(|remedy| !matches!(remedy.action, Action::WaitFor(_) | Action::AwaitComparison));
+}

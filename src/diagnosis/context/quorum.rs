@@ -1,0 +1,130 @@
+//! Whether the quorum has a leader, is getting one, or has none.
+
+use kraftd_core::node::Status;
+use kraftd_core::raft::LocalStatus;
+use kraftd_core::types::format::age_ms;
+use kraftd_core::types::{Timestamp, majority};
+
+use crate::facts::cluster::ClusterFacts;
+use crate::facts::members::Quorum;
+use crate::health;
+
+/// The time from the last commit of one leader to the first commit of the next. An observer is not
+/// told of a resignation, and needs a fetch timeout of 2 s to look for the new leader.
+pub const HANDOVER_MS: u64 = 4_000;
+/// The first voter of a new cluster waits so long for the others to start.
+const FIRST_START_MS: u64 = 60_000;
+/// For so long after an election, the voters' views of each other can differ.
+const NEW_LEADER_MS: u64 = 10_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum QuorumPhase {
+    Led,
+    /// The voters have empty logs, and wait for the first election of a new cluster.
+    Forming,
+    /// This node had a leader a moment ago, or has just started. The protocol does not tell all
+    /// nodes why a leader has gone, so the election after a crash counts as a handover too.
+    HandingOver,
+    /// Nothing changes the metadata: no broker is fenced, and no partition gets a new leader.
+    Leaderless,
+    /// The source shows neither a leader nor that there is none.
+    Unknown,
+}
+
+impl QuorumPhase {
+    /// `own` is the status of the node that has the answers; a command has none.
+    pub(crate) fn of(quorum: &Quorum<'_>, own: Option<&Status>) -> Self {
+        if quorum.leader().is_some() || own.is_some_and(|status| status.leader.is_some()) {
+            return Self::Led;
+        }
+        if !shows_missing_leader(quorum, own) {
+            return Self::Unknown;
+        }
+
+        if is_forming(quorum) {
+            Self::Forming
+        } else if own.is_some_and(|status| is_between_leaders(status) && !lacks_majority(status)) {
+            Self::HandingOver
+        } else {
+            Self::Leaderless
+        }
+    }
+
+    /// Also knows what a broker has told of the quorum.
+    pub(super) fn of_cluster(facts: &ClusterFacts, quorum: &Quorum<'_>) -> Self {
+        let own = facts.node.as_ref().map(|node| &*node.status);
+        let broker_view = facts.source.broker_view();
+        match Self::of(quorum, own) {
+            Self::Unknown if broker_view.is_some_and(|view| view.is_isolated()) => Self::Leaderless,
+            phase => phase,
+        }
+    }
+
+    pub(crate) const fn is_in_transition(self) -> bool {
+        matches!(self, Self::Forming | Self::HandingOver)
+    }
+}
+
+/// Whether a leader would have shown in the answers, if there were one.
+fn shows_missing_leader(quorum: &Quorum<'_>, own: Option<&Status>) -> bool {
+    // A node knows from its fetches whether it has a leader, unless its disk hangs.
+    if let Some(status) = own {
+        return status.source.is_none() && status.disk_overdue_ms.is_none();
+    }
+
+    let Some(newest) = quorum.newest() else {
+        return false;
+    };
+    // Behind a port-forward, the leader may only be out of this command's reach.
+    let denies_a_leader = newest.hint.is_some() && newest.leader().is_none();
+    !newest.denied.contains(&"DESCRIBE") && (!quorum.is_outside || denies_a_leader)
+}
+
+/// Whether each kraftd voter that responds has just started with an empty log. A Java follower does
+/// not report its log.
+fn is_forming(quorum: &Quorum<'_>) -> bool {
+    let is_new = |own: &LocalStatus| {
+        let has_just_started = own.report.uptime_ms.is_some_and(|ms| ms < FIRST_START_MS);
+        has_just_started && own.log_end == 0 && !own.is_recovering
+    };
+    let mut views = quorum.own_views().peekable();
+    views.peek().is_some() && views.all(is_new)
+}
+
+/// Whether this node waits for the first commit of a leader, and has not waited for too long. The
+/// time runs from the last commit, so that leaders that commit nothing cannot extend it.
+pub(crate) fn is_between_leaders(status: &Status) -> bool {
+    if let Some((epoch, committed_at)) = status.last_progress {
+        let has_lost_leader = status.leader.is_none() || epoch != status.epoch;
+        return has_lost_leader && age_ms(committed_at, status.at) < HANDOVER_MS;
+    }
+
+    // The first election of a cluster waits for the start of other voters.
+    let has_first_leader = status.leader.is_some()
+        && age_ms(status.leader_since, status.at) < HANDOVER_MS
+        && status.uptime_ms < FIRST_START_MS + HANDOVER_MS;
+    has_first_leader || status.uptime_ms < HANDOVER_MS
+}
+
+/// Whether so many connections of this voter fail that no election can succeed. An observer keeps
+/// no connections to the voters, so its errors can be old.
+fn lacks_majority(status: &Status) -> bool {
+    let voters = status.voters.len();
+    let missing = health::missing_voters(status).count();
+    status.is_voter() && voters - missing < majority(voters)
+}
+
+/// Whether this node has had its present leader for only a few seconds.
+pub(super) fn has_new_leader(facts: &ClusterFacts, now: Timestamp) -> bool {
+    let node = facts.node.as_ref();
+    node.is_some_and(|node| age_ms(node.status.leader_since, now) < NEW_LEADER_MS)
+}
+
+impl Quorum<'_> {
+    /// Whether a command should look again: there is no leader, but enough voters respond to elect
+    /// one. A Java follower in a dynamic quorum does not list the voters.
+    pub fn may_be_electing(&self) -> bool {
+        let needed = majority(self.voters.len().max(2));
+        QuorumPhase::of(self, None) == QuorumPhase::Leaderless && self.views.len() >= needed
+    }
+}
