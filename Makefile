@@ -197,6 +197,7 @@ SOAK := 'scenes S=kafka-suite' sim-long model-twins planted growth \
   'scenes S=drills T=drills::remedies COMPAT_CONTROLLER=java' \
   'scenes S=outages,watched GROUP=suite COMPAT=full' \
   'scenes GROUP=promises KAFKA=3.9.2' \
+  'scenes S=calm GROUP=long KAFKA=3.9.2' \
   'scenes S=monitoring KAFKA=3.9.2' \
   'upgrade KAFKA=3.9.2' \
   'scenes S=drills GROUP=suite KILLS=3 KAFKA=3.9.2' \

@@ -6,6 +6,7 @@
 
 mod agreement;
 mod brokers;
+mod calm;
 mod chaos;
 mod commands;
 mod differential;

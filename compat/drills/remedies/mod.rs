@@ -18,7 +18,7 @@ use crate::harness::{
 };
 
 /// The kinds that other tests execute.
-const ELSEWHERE: [&str; 8] = [
+const ELSEWHERE: [&str; 9] = [
     // `undo.rs`
     "create-topic",
     "set-quota",
@@ -30,6 +30,8 @@ const ELSEWHERE: [&str; 8] = [
     "replace-voter",
     // `quorum/histories.rs`
     "keep-history",
+    // `calm/disturbed.rs`
+    "throttle-reassignments",
 ];
 
 struct Drill {
