@@ -227,11 +227,17 @@ fn effects(subject: &Subject<'_>, sick: &Diagnosis) -> Vec<Effect> {
     let all = all.into_iter().filter(|it| it.1.count > 0);
     Vec::from_iter(all.map(|(condition, partitions, what)| {
         let count_text = format!("{} {what}", count(partitions.count, "partition"));
-        Effect {
+        let effect = Effect {
             condition,
             text: format!("{count_text}: {}.", partitions.examples()),
             count_text,
             partitions,
+        };
+        // Under the other verdicts, the partitions may still take writes.
+        if sick.illness.is_grave() {
+            effect.with_applications()
+        } else {
+            effect
         }
     }))
 }

@@ -137,12 +137,13 @@ fn effects(subject: &Subject<'_>, lost: &LostBrokers, id: i32) -> Vec<Effect> {
     let affected = all.into_iter().filter(|(_, listed, _)| listed.count > 0);
     Vec::from_iter(affected.map(|(condition, partitions, what)| {
         let count_text = format!("{} {what}", count(partitions.count, "partition"));
-        Effect {
+        let effect = Effect {
             condition,
             text: format!("{count_text}: {}.", partitions.examples()),
             count_text,
             partitions,
-        }
+        };
+        effect.with_applications()
     }))
 }
 

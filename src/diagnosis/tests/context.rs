@@ -19,6 +19,7 @@ fn refusal() -> Reason {
         error: "Connection refused".to_owned(),
         address: "b2:9092".to_owned(),
         is_expired: false,
+        is_rejection: false,
         symptom: Some(PortSymptom::Refuses),
     })
 }

@@ -142,7 +142,7 @@ fn warning_of_a_lagging_voter_stays_beside_a_more_specific_finding() {
             view: None,
             progress: Some(progress),
             silent_ms: None,
-            phase: crate::facts::phase::NodePhase::Running,
+            phase: facts::phase::NodePhase::Running,
         }],
         observers: Vec::new(),
         is_outside: false,
