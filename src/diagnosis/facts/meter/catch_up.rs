@@ -40,6 +40,7 @@ struct Total {
 #[derive(Default)]
 struct Group {
     epoch: BrokerEpoch,
+    /// `None` until both the follower and its leader have reported the replica.
     sample: BTreeMap<PartitionKey, Option<Position>>,
     /// The replicas outside of the sample.
     others: usize,
@@ -61,6 +62,12 @@ impl Group {
     fn lag(&self) -> i64 {
         let lags = self.sample.values().flatten().map(|position| position.lag);
         lags.fold(0, i64::saturating_add)
+    }
+
+    /// Whether the reported replicas lack nothing, while others are unreported. A broker does not
+    /// report a replica before it has created it, and fetches only after it has created all.
+    fn is_lag_unknown(&self) -> bool {
+        self.lag() == 0 && self.sample.values().any(Option::is_none)
     }
 
     const fn stuck_ms(&self) -> u64 {
@@ -192,6 +199,8 @@ impl CatchUp {
                 let lag = (target - end).max(0);
                 total.at = at;
                 let Some(old) = known.replace(Position { end, lag }) else {
+                    // A follower that is still creating its replicas makes progress too.
+                    group.advanced_at = Some(at);
                     continue;
                 };
                 if old.end != end {
@@ -233,6 +242,7 @@ impl CatchUp {
         let all = self
             .groups
             .iter()
+            .filter(|(_, group)| !group.is_lag_unknown())
             .filter_map(|(&(broker, is_move), group)| {
                 let (first, last, idle_ms) = (
                     group.totals.front()?,

@@ -1,6 +1,7 @@
 //! The meter beside model brokers. `compat/watched` has the real ones.
 
 mod growth;
+mod new_replicas;
 mod responses;
 
 use std::collections::BTreeSet;
@@ -27,6 +28,8 @@ struct Model {
     late_percent: fn(Moment, i32) -> u64,
     /// The log end of a replica outside of the ISR. Leaders are at 100,000, and stay there.
     copied: fn(Moment) -> i64,
+    /// How many of those replicas the follower has created. It reports no others.
+    created: fn(Moment) -> usize,
     disks: fn(Moment) -> Result<Vec<Directory>, Reason>,
     response_ms: fn(Moment) -> u64,
     is_listening: bool,
@@ -36,6 +39,7 @@ struct Model {
 const CALM: Model = Model {
     late_percent: |_, _| 0,
     copied: |_| 1,
+    created: |_| usize::MAX,
     disks: |_| disk(10 * GB, &[]),
     response_ms: |_| 1,
     is_listening: false,
@@ -140,7 +144,7 @@ impl Watch {
                 }
             }
             Task::CatchUp(probes) => {
-                for probe in probes {
+                for probe in probes.iter().take((model.created)(moment(job.broker))) {
                     let own = (model.copied)(moment(job.broker));
                     ends.offsets.insert((probe.key(), job.broker), own);
                     ends.offsets.insert((probe.key(), probe.peers[0]), 100_000);
