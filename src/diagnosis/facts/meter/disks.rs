@@ -29,6 +29,9 @@ const BURST_MS: u64 = 10 * 60_000;
 /// Steady growth is urgent at any level if it fills the volume in this time. By default, that is
 /// before retention has surely run again.
 const IMMINENT_MS: u64 = 5 * 60_000;
+/// Such growth stays urgent while it fills the volume in this time. The distance to
+/// [`IMMINENT_MS`] keeps a forecast near that limit from changing the verdict with each query.
+const STILL_IMMINENT_MS: u64 = 3 * IMMINENT_MS;
 /// For how long such growth must be steady. A command has only its watch for that.
 const CONFIRM_MS: u64 = 30_000;
 const QUICK_CONFIRM_MS: u64 = 12_000;
@@ -44,7 +47,7 @@ const OVERDUE_MS: u64 = 20_000;
 /// A broker logs each offline directory with a stack trace, for each query.
 const OFFLINE_PERIOD_MS: u64 = 60_000;
 /// A volume with such a level, or with such a forecast, explains a failure that follows.
-const FULL_PERCENT: i64 = 98;
+pub(crate) const FULL_PERCENT: i64 = 98;
 const FULL_MS: u64 = 120_000;
 
 /// How close a volume is to being full, for a warning at `warn_percent`.
@@ -83,6 +86,8 @@ struct Watched {
     trend: Trend,
     /// See [`Trend::steady_rate`].
     steady_rate: Option<i64>,
+    /// The rate of confirmed growth that fills the volume within minutes, or 0.
+    imminent_rate: i64,
     sizes: Option<Sizes>,
 }
 
@@ -257,22 +262,38 @@ fn with_spares(mut volumes: Vec<Disk>, warn_percent: i64) -> Vec<Disk> {
 
 impl Watched {
     fn disk(&self, broker: i32) -> Disk {
-        let mut disk = Disk {
+        Disk {
             broker,
             total: self.last.total,
             free: self.last.free,
             rate: self.trend.rate(),
-            lasting_rate: self.trend.lasting_rate(),
+            // Several runs of retention would take longer than the volume has left.
+            lasting_rate: self.trend.lasting_rate().max(self.imminent_rate),
             ..Disk::default()
-        };
-
-        // Several runs of retention would take longer than the volume has left.
-        if let Some(rate) = self.steady_rate
-            && is_imminent(&disk, rate)
-        {
-            disk.lasting_rate = disk.lasting_rate.max(rate);
         }
-        disk
+    }
+
+    /// Takes a new answer. Growth is confirmed once it has been steady for `confirm_ms`.
+    fn update(&mut self, directory: Directory, confirm_ms: u64, now: Instant) {
+        self.trend
+            .add(directory.total - directory.free, directory.total, now);
+        self.steady_rate = self.trend.steady_rate(confirm_ms);
+        self.last = directory;
+
+        // Only the confirmation needs steady growth. A pause, a burst or a small deletion
+        // afterwards does not save the volume, so from then on the mean rate decides.
+        let disk = self.disk(0);
+        let mean_rate = self.trend.mean_rate(confirm_ms);
+        let continues = self.imminent_rate > 0
+            && disk
+                .full_ms(mean_rate)
+                .is_some_and(|ms| ms < STILL_IMMINENT_MS);
+
+        self.imminent_rate = match self.steady_rate {
+            Some(rate) if is_imminent(&disk, rate) => rate,
+            _ if continues => mean_rate,
+            _ => 0,
+        };
     }
 
     /// Whether only a longer watch can tell a burst from growth that fills the volume in minutes.
@@ -331,11 +352,7 @@ impl Disks {
         let mut old = std::mem::take(&mut self.directories);
         for directory in directories {
             let mut watched = old.remove(&directory.path).unwrap_or_default();
-            watched
-                .trend
-                .add(directory.total - directory.free, directory.total, now);
-            watched.steady_rate = watched.trend.steady_rate(confirm_ms);
-            watched.last = directory;
+            watched.update(directory, confirm_ms, now);
             if with_sizes {
                 let span_ms = now.since(self.sized_at.unwrap_or(now)).cast_signed();
                 let sizes = Sizes::new(&mut watched.last, watched.sizes.as_ref(), span_ms);

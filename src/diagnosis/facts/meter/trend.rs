@@ -149,6 +149,20 @@ impl Trend {
         Some(slowest.min(self.rate()))
     }
 
+    /// The mean rate of the last `span_ms`, however uneven, but at most [`Self::rate`].
+    pub(super) fn mean_rate(&self, span_ms: u64) -> i64 {
+        let Some(last) = self.recent.back() else {
+            return 0;
+        };
+        let covers_span = |level: &&Level| last.at.since(level.at) >= span_ms;
+        let first = self
+            .recent
+            .iter()
+            .rfind(covers_span)
+            .unwrap_or(&self.recent[0]);
+        first.rate_to(*last).min(self.rate())
+    }
+
     fn add_to_slices(&mut self, level: Level, peak: i64, rate: i64) {
         match self.slices.back_mut() {
             Some(slice) if level.at.since(slice.start) < SLICE_MS => {

@@ -73,3 +73,68 @@ fn burst_and_growth_that_retention_deletes_are_no_problem() {
         assert_eq!(Watch::quick().run(14, &model), NONE);
     }
 }
+
+/// Whether the disk is a problem, after each second. Equal neighbours count once.
+fn phases(mut watch: Watch, seconds: u64, model: &Model) -> Vec<bool> {
+    let mut phases = Vec::from_iter((0..seconds).map(|_| watch.run(1, model) == ["disk-filling"]));
+    phases.dedup();
+    phases
+}
+
+#[test]
+fn confirmed_growth_stays_a_problem_while_it_is_uneven() {
+    // Producers stall for 12 s.
+    let pause = Model {
+        disks: |at| {
+            let seconds_of_growth = at.second - (at.second - 45).clamp(0, 12);
+            only_first(at, 40 * GB + seconds_of_growth * GB / 4, &[])
+        },
+        ..CALM
+    };
+    // Another topic gets a burst.
+    let burst = Model {
+        disks: |at| {
+            let burst = if at.second < 50 { 0 } else { 12 * GB };
+            only_first(at, 40 * GB + at.second * GB / 4 + burst, &[])
+        },
+        ..CALM
+    };
+    // Retention deletes a little more than the growth between two queries.
+    let small_deletion = Model {
+        disks: |at| {
+            let deleted = if at.second < 50 { 0 } else { 3 * GB / 2 };
+            only_first(at, 40 * GB + at.second * GB / 4 - deleted, &[])
+        },
+        ..CALM
+    };
+    // The forecast moves from below 5 minutes to 7, and back.
+    let slowdown = Model {
+        disks: |at| {
+            let saved = (at.second - 45).clamp(0, 30) * GB / 8;
+            only_first(at, 40 * GB + at.second * GB / 4 - saved, &[])
+        },
+        ..CALM
+    };
+
+    let scenes = [pause, burst, small_deletion, slowdown];
+    let found = scenes.map(|model| phases(Watch::new("---"), 130, &model));
+    assert_eq!(found, [[false, true]; 4].map(Vec::from));
+}
+
+#[test]
+fn confirmed_growth_ends_when_it_stops_or_a_deletion_takes_it_back() {
+    let stop = Model {
+        disks: |at| only_first(at, 40 * GB + at.second.min(50) * GB / 4, &[]),
+        ..CALM
+    };
+    assert_eq!(phases(Watch::new("---"), 85, &stop), [false, true, false]);
+
+    let deletion = Model {
+        disks: |at| only_first(at, 40 * GB + (at.second % 50) * GB / 4, &[]),
+        ..CALM
+    };
+    assert_eq!(
+        phases(Watch::new("---"), 56, &deletion),
+        [false, true, false]
+    );
+}
