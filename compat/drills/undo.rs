@@ -1,10 +1,12 @@
-//! Random changes with Kafka's tools, and the script of `kraftd history --undo`.
+//! Changes with Kafka's tools, and the script of `kraftd history --undo`.
+
+use std::time::Duration;
 
 use kraftd_core::types::SplitMix;
 use serde_json::Value;
 
 use super::cluster::builder;
-use crate::harness::{Cluster, Kind, is_full, run, shell};
+use crate::harness::{Cluster, Kind, is_full, run, shell, until};
 
 const SET: &str = "kafka-configs.sh --alter --entity-type";
 
@@ -128,4 +130,92 @@ fn undo_restores_the_old_image() {
         "{last}"
     );
     println!("{commands} commands of undos");
+}
+
+/// Runs the script that undoes the changes from the offset `since` on, exactly as it is
+/// printed. Returns the configs that the metadata has afterwards.
+fn follow_undo(cluster: &mut Cluster, since: i64, options: &[&str]) -> Value {
+    cluster.until_current(&[2, 3]);
+    let since = since.to_string();
+    let ended = cluster.kraftd(&[&["history", "--undo", "--since", &since], options].concat());
+    assert_eq!(ended.code, Some(0), "{ended:?}");
+
+    cluster.sh(&ended.out, &[("BOOTSTRAP", &cluster.bootstrap())]);
+    cluster.until_current(&[2, 3]);
+    state(cluster)["configs"].clone()
+}
+
+fn next_offset(cluster: &Cluster) -> i64 {
+    let last = state(cluster)["provenance"]["offset"].as_i64();
+    last.expect("an offset") + 1
+}
+
+fn earliest_offset(cluster: &mut Cluster, topic: &str) -> String {
+    let args = ["--topic", topic, "--time", "earliest"];
+    let line = cluster.tool("org.apache.kafka.tools.GetOffsetShell", &args);
+    line.rsplit(':').next().expect("an offset").to_owned()
+}
+
+/// Broker 2 keeps messages for 2 days, and broker 3 for 100 ms.
+#[runs::with_suite]
+fn undo_ends_a_short_retention() {
+    const MISTAKE: &str = "retention.ms=168";
+    let mut cluster = builder(Kind::under_test(), &[2, 3])
+        .broker_lines(&[
+            "log.retention.check.interval.ms=200",
+            "log.initial.task.delay.ms=0",
+        ])
+        .each_broker(|_, id| match id {
+            2 => "log.retention.hours=48".to_owned(),
+            _ => "log.retention.ms=100".to_owned(),
+        })
+        .launch(&[]);
+    cluster.create("inherits", "2", &[]);
+    let address = cluster.bootstrap();
+    let with_brokers = ["--bootstrap-server", &address];
+
+    // Each topic, its replicas, the options of the command, and its retention afterwards.
+    let rows = [
+        ("removed", "2", &with_brokers[..], None),
+        ("longest", "3,2", &with_brokers[..], Some("172800000")),
+        ("unlimited", "3", &[][..], Some("-1")),
+    ];
+    for (topic, replicas, options, retention) in rows {
+        cluster.create(topic, replicas, &[]);
+        let since = next_offset(&cluster);
+        cluster.job("alter", &["TOPIC", topic, MISTAKE]);
+
+        let configs = follow_undo(&mut cluster, since, options);
+        let own = &configs[format!("TOPIC:{topic}")]["retention.ms"];
+        assert_eq!(own.as_str(), retention, "{configs}");
+    }
+
+    // The same mistake at a broker, whose static config then applies again.
+    let since = next_offset(&cluster);
+    cluster.job("alter", &["BROKER", "2", &format!("log.{MISTAKE}")]);
+    let configs = follow_undo(&mut cluster, since, &with_brokers);
+    assert!(
+        configs["BROKER:2"]["log.retention.ms"].is_null(),
+        "{configs}"
+    );
+
+    // Once each broker has deleted newer messages of a topic that keeps the mistake, it would have
+    // deleted those of the other topics too.
+    let repaired = ["inherits", "removed", "longest", "unlimited"];
+    for topic in repaired {
+        cluster.job("produce", &[topic, "10", "idempotent"]);
+    }
+    for broker in ["2", "3"] {
+        let witness = format!("witness-{broker}");
+        cluster.create(&witness, broker, &[MISTAKE]);
+        cluster.job("produce", &[&witness, "10", "idempotent"]);
+        until(
+            "the short retention deletes messages",
+            Duration::from_secs(60),
+            || earliest_offset(&mut cluster, &witness) == "10",
+        );
+    }
+    for topic in repaired {
+        assert_eq!(earliest_offset(&mut cluster, topic), "0", "{topic}");
+    }
 }

@@ -11,17 +11,19 @@ use kraftd_core::types::format::{clock, number};
 use kraftd_core::types::{Timestamp, quote};
 
 use kraftd_diagnosis::facts::source::files_end;
+use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
 
 use super::addresses::SourceArgs;
 use super::past::{self, At};
 use super::progress::Progress;
 use super::remote::Remote;
-use super::report;
+use super::{network, report};
 use crate::observer::metadata::causes::{Causes, Line, NO_REQUESTER, Sentence, requester};
 use crate::observer::metadata::feed::Event;
 use crate::observer::metadata::history::{self, Filter, History, KINDS, Span};
 use crate::observer::metadata::origin::Origin;
 use crate::observer::metadata::undo;
+use crate::runtime::Client;
 
 /// For `kraftd help json`.
 pub(super) const JSON: &str = "\
@@ -77,11 +79,16 @@ pub(super) fn run(args: &HistoryArgs) -> anyhow::Result<ExitCode> {
         },
         now: Timestamp(jiff::Timestamp::now().as_millisecond()),
     };
+    let defaults = if args.undo {
+        reported_defaults(&remote)?
+    } else {
+        ReportedDefaults::default()
+    };
 
     let mut outcome = None;
     let write = |out: &mut dyn Write| {
         outcome = Some(match (args.undo, args.json) {
-            (true, _) => report.undo(out)?,
+            (true, _) => report.undo(&defaults, out)?,
             (_, true) => report.json(out)?,
             _ => report.lines(out)?,
         });
@@ -99,6 +106,15 @@ pub(super) fn run(args: &HistoryArgs) -> anyhow::Result<ExitCode> {
     };
     end.notes.iter().for_each(|note| report::note(note));
     Ok(past::exit_code(printed, &[&end]))
+}
+
+/// Empty without `--bootstrap-server`.
+fn reported_defaults(remote: &Remote) -> anyhow::Result<ReportedDefaults> {
+    let Some(brokers) = remote.brokers()? else {
+        return Ok(ReportedDefaults::default());
+    };
+    let query = async |client: &Client| brokers.topic_defaults(&client.settings).await;
+    Ok(network::with_client(remote.broker_client()?, None, query)?)
 }
 
 /// The outer error is one of stdout, the inner one of the source.
@@ -190,7 +206,7 @@ impl Report<'_> {
         Ok(history)
     }
 
-    fn undo(&self, out: &mut dyn Write) -> Outcome {
+    fn undo(&self, defaults: &ReportedDefaults, out: &mut dyn Write) -> Outcome {
         let mut listed = Vec::new();
         let is_wanted =
             |it: &Event| self.filter.accepts(&it.change) && undo::is_relevant(&it.change);
@@ -209,7 +225,7 @@ impl Report<'_> {
             failed => return Ok(failed),
         };
         let topic = self.args.topic.as_deref();
-        let steps = undo::steps(&history.end.image, topic, listed.iter().rev());
+        let steps = undo::steps(&history.end.image, defaults, topic, listed.iter().rev());
         match steps.iter().any(|it| !it.remedies.is_empty()) {
             true => writeln!(
                 out,
@@ -226,12 +242,14 @@ impl Report<'_> {
             );
             writeln!(out, "# {end}; later changes are unknown.")?;
         }
+        let mut previous = None;
         for step in steps {
-            let (event, sentence) = (step.event, Sentence::of(&step.event.change));
-            let (time, offset) = (clock(event.time, self.now), number(event.offset));
-            let by = event.by.as_deref().map(requester);
-            let by = by.map_or_else(String::new, |by| format!("  {by}"));
-            writeln!(out, "\n# {time}  {offset}  {sentence}{by}")?;
+            // A change can have two steps in a row.
+            if !previous.is_some_and(|event| std::ptr::eq(event, step.event)) {
+                writeln!(out, "\n# {}", self.heading(step.event))?;
+            }
+            previous = Some(step.event);
+
             step.notes
                 .iter()
                 .try_for_each(|it| writeln!(out, "# {it}"))?;
@@ -241,5 +259,14 @@ impl Report<'_> {
         }
         writeln!(out, "\n# {}", self.start(&history))?;
         Ok(Ok(history))
+    }
+
+    /// The line of the script that names a change.
+    fn heading(&self, event: &Event) -> String {
+        let time = clock(event.time, self.now);
+        let sentence = Sentence::of(&event.change);
+        let by = event.by.as_deref().map(requester);
+        let by = by.map_or_else(String::new, |by| format!("  {by}"));
+        format!("{time}  {}  {sentence}{by}", number(event.offset))
     }
 }

@@ -4,6 +4,7 @@ mod bootstrap;
 pub(super) mod candidates;
 mod commands;
 pub mod explain;
+pub mod inheritance;
 pub(crate) mod premise;
 pub mod retention;
 mod shared;
@@ -16,6 +17,14 @@ pub use self::bootstrap::{Bootstrap, Connection, Login};
 pub use self::commands::{commands, is_plain};
 pub use self::shared::Shared;
 use crate::facts::listed::PartitionName;
+
+/// Follows each advice or command that lowers `min.insync.replicas`.
+pub const LOWER_MIN_ISR_COST: &str = "With a lower minimum, acks=all writes succeed with fewer \
+    replicas, so fewer broker failures can lose acknowledged messages.";
+
+/// Follows each advice or plan that lowers a replication factor.
+pub(crate) const FEWER_REPLICAS_COST: &str = "With fewer replicas, fewer broker failures take a \
+    partition offline or lose its messages.";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Remedy {

@@ -1,7 +1,8 @@
 //! Which changes of a topic's or a broker's config can erase messages.
 
 /// The configs of a topic that keep more messages with a higher value. Each has the value with
-/// which it erases nothing.
+/// which it erases nothing. `local.retention.ms` and `local.retention.bytes` are not among them: a
+/// broker applies those only to segments that it has copied to remote storage.
 const LIMITS: [(&str, i64); 5] = [
     ("retention.ms", UNLIMITED),
     ("retention.bytes", UNLIMITED),
@@ -9,12 +10,12 @@ const LIMITS: [(&str, i64); 5] = [
     ("min.compaction.lag.ms", i64::MAX),
     ("max.compaction.lag.ms", i64::MAX),
 ];
-const UNLIMITED: i64 = -1;
+pub const UNLIMITED: i64 = -1;
 
 const CLEANUP_POLICY: &str = "cleanup.policy";
 
 /// The name at a topic for a broker's config, as far as this file knows the config.
-fn topic_key(key: &str) -> &str {
+pub(super) fn topic_key(key: &str) -> &str {
     let key = key.strip_prefix("log.").unwrap_or(key);
     key.strip_prefix("cleaner.").unwrap_or(key)
 }

@@ -16,6 +16,7 @@ use kraftd_diagnosis::facts::broker::{self, BrokerFacts};
 use kraftd_diagnosis::facts::meter::add_slow_responses;
 use kraftd_diagnosis::facts::settings;
 use kraftd_diagnosis::plan::Space;
+use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
 use kraftd_shell::config::HostPort;
 use kraftd_shell::server::PeerSettings;
 use kraftd_shell::server::brokers::{Pool, Target};
@@ -248,6 +249,28 @@ impl Brokers {
             .await
             .into_iter()
             .collect()
+    }
+
+    /// The defaults for topics, of the brokers that tell them.
+    pub(crate) async fn topic_defaults(&self, settings: &PeerSettings) -> ReportedDefaults {
+        let pool = Arc::new(Pool::once(settings.clone(), self.cluster_id.clone(), None));
+        let answers = at_each(listed(&self.addresses), |to| {
+            let pool = Arc::clone(&pool);
+            let effective_configs = Question {
+                with_synonyms: false,
+                ..Question::BROKER
+            };
+            async move { pool.describe(&to, &effective_configs).await }
+        })
+        .await;
+
+        let mut defaults = ReportedDefaults::default();
+        for (id, answer) in answers {
+            if let (Ok(effective), Some(Ok(with_synonyms))) = (answer, self.settings.get(&id)) {
+                defaults.add(id, &effective.broker, with_synonyms);
+            }
+        }
+        defaults
     }
 
     /// Also returns a warning if a broker does not tell.

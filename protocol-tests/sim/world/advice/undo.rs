@@ -6,6 +6,7 @@ use kraftd::observer::metadata::undo;
 use kraftd_core::image::{Acl, ConfigResource, Image, QuotaEntity};
 use kraftd_core::types::SplitMix;
 use kraftd_diagnosis::remedies::Action;
+use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
 
 use crate::chance::pick;
 use crate::clients::remedies;
@@ -118,7 +119,14 @@ impl World {
             |name: &&'static str| id(&newest, name).is_some_and(|it| Some(it) != id(&old, name));
         let created = Vec::from_iter(TOPICS.into_iter().filter(is_new));
         let ends = [&old, &newest].map(|it| values(it, &created));
-        for step in undo::steps(&newest, None, events.iter().rev()) {
+        let steps = undo::steps(
+            &newest,
+            &ReportedDefaults::default(),
+            None,
+            events.iter().rev(),
+        );
+        // This operator accepts each risk at once, and so needs no value for the meantime.
+        for step in steps.iter().filter(|step| !step.is_interim) {
             for remedy in &step.remedies {
                 self.count("command of an undo");
                 self.command(&remedy.action);

@@ -12,16 +12,27 @@ use kraftd_core::keys::{self, Key, TOPIC_KEYS};
 use crate::facts::broker::Difference;
 
 /// By the name of the topic's config.
-pub(super) type TopicDefaults = BTreeMap<&'static str, String>;
+pub(crate) type TopicDefaults = BTreeMap<&'static str, String>;
 
 /// `described` has the effective configs of a broker, without synonyms.
-pub(super) fn of_topics(described: &Layers) -> TopicDefaults {
+pub(crate) fn of_topics(described: &Layers) -> TopicDefaults {
+    from_places(described, |_| true)
+}
+
+/// The defaults without any dynamic config. `described` has the configs with their synonyms.
+pub(crate) fn of_static_config(described: &Layers) -> TopicDefaults {
+    from_places(described, |place| {
+        matches!(place, Place::File | Place::Default)
+    })
+}
+
+fn from_places(described: &Layers, counts: fn(Place) -> bool) -> TopicDefaults {
     let default = |key: &Key| {
         // No broker can change the default of such a config.
         if key.fallbacks.is_empty() {
             return key.default.map(str::to_owned);
         }
-        first_value(described, key.fallbacks, |_| true)
+        first_value(described, key.fallbacks, counts)
     };
     let known = TOPIC_KEYS
         .iter()

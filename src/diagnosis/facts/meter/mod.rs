@@ -6,8 +6,8 @@
 
 mod catch_up;
 pub(super) mod coordinators;
-mod defaults;
-pub(super) mod disks;
+pub(crate) mod defaults;
+pub(crate) mod disks;
 pub(super) mod entrance;
 pub(super) mod file;
 mod gauge;

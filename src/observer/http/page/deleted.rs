@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use kraftd_core::types::format::{clock, number};
 use kraftd_diagnosis::Severity;
+use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
 use maud::{Markup, html};
 
 use super::changes;
@@ -76,7 +77,7 @@ pub(super) fn one(page: &Page<'_>, name: &str) -> Markup {
             section {
                 div.head { h2 { "Create it again" } }
                 div.answer {
-                    @for step in undo::steps(page.image, None, [event]) {
+                    @for step in undo::steps(page.image, &ReportedDefaults::default(), None, [event]) {
                         @for note in &step.notes { p { (note) } }
                         @for text in &step.commands() { (command(text)) }
                     }

@@ -8,6 +8,7 @@ use kraftd_core::records::{
     RegisterBrokerRecord, RemoveAccessControlEntryRecord, RemoveTopicRecord,
 };
 use kraftd_core::types::{Epoch, Offset, Timestamp, Uuid};
+use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
 
 use super::{config, quota, topic};
 use crate::observer::metadata::causes::{Causes, requester};
@@ -16,7 +17,7 @@ use crate::observer::metadata::history::Filter;
 use crate::observer::metadata::undo;
 
 /// The events of batches that are 10 s apart, and the image after them.
-fn follow(only: Option<&str>, batches: &[Vec<Record>]) -> (Vec<Event>, Image) {
+pub(super) fn follow(only: Option<&str>, batches: &[Vec<Record>]) -> (Vec<Event>, Image) {
     let mut feed = Feed::new(Image::empty(), Offset::ZERO, Offset::ZERO, false);
     let mut events = Vec::new();
     for (at, records) in (1..).zip(batches) {
@@ -62,12 +63,12 @@ fn undone_on(
     }
     let events = events.iter().rev();
     let events = events.filter(|it| listed.contains(&(it.time.0 / 10_000 - 1)));
-    let steps = undo::steps(&image, None, events).into_iter();
+    let steps = undo::steps(&image, &ReportedDefaults::default(), None, events).into_iter();
     let texts = steps.flat_map(|it| [it.notes.clone(), it.commands()].concat());
     Vec::from_iter(texts.map(|it| it.replace(".sh --bootstrap-server \"$BOOTSTRAP\"", "")))
 }
 
-fn create(name: &str, id: u128, partitions: i32) -> Vec<Record> {
+pub(super) fn create(name: &str, id: u128, partitions: i32) -> Vec<Record> {
     let mut records = topic(name, id, partitions);
     for record in &mut records {
         if let Record::Partition(it) = record {
@@ -321,7 +322,7 @@ fn no_command_harms_another_topic_or_the_eligible_leaders() {
         vec![minimum],
         vec![offline.into()],
     ];
-    assert!(undone(2..=2, &batches[..3])[0].contains("--delete-config"));
+    assert!(undone(2..=2, &batches[..3])[1].contains("--delete-config"));
     let refusal = undone(2..=2, &batches).concat();
     assert!(refusal.contains("would clear the ELR"), "{refusal}");
 
@@ -339,11 +340,33 @@ fn no_command_harms_another_topic_or_the_eligible_leaders() {
         acl.record(Uuid::from_u128(id)).into()
     };
     let (events, image) = follow(Some("a"), &[vec![acl("a", 1), acl("*", 2)]]);
-    let steps = undo::steps(&image, Some("a"), &events);
+    let steps = undo::steps(&image, &ReportedDefaults::default(), Some("a"), &events);
     assert_eq!(
         Vec::from_iter(steps.iter().map(|it| it.commands().len())),
         [1, 0]
     );
+}
+
+#[test]
+fn lower_min_isr_is_a_command_with_its_cost() {
+    let of_topic = |value| config(configs::TOPIC, "a", "min.insync.replicas", value);
+    let of_cluster = |value| config(configs::BROKER, "", "min.insync.replicas", value);
+
+    // The state at first, the change to undo, and whether the undo can lower the minimum.
+    for (first, change, is_lower) in [
+        (of_topic("1"), of_topic("2"), true),
+        (of_topic("2"), of_topic("1"), false),
+        (of_cluster("1"), of_topic("2"), true),
+        (of_cluster("2"), of_topic("2"), false),
+        (of_cluster("1"), of_cluster("2"), true),
+        (retention("a", "1"), of_topic("2"), true),
+        (retention("a", "1"), of_topic("1"), false),
+    ] {
+        let lines = undone(2..=2, &[create("a", 7, 1), vec![first], vec![change]]);
+        let has_cost = lines[0].contains("can lose acknowledged messages");
+        assert_eq!(has_cost, is_lower, "{lines:?}");
+        assert!(lines.last().unwrap().starts_with("kafka-configs"));
+    }
 }
 
 #[test]

@@ -4,6 +4,7 @@ mod changes;
 mod client_changes;
 mod history;
 mod recorded_loss;
+mod undo_retention;
 mod views;
 
 use kraftd_core::image::{Image, configs};

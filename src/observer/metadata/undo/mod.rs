@@ -1,5 +1,6 @@
 //! The remedies that take changes back. Nothing here runs them.
 
+mod interim;
 mod last_acl;
 mod net;
 mod not_undone;
@@ -15,6 +16,7 @@ use kraftd_core::controller::configs::releases::is_settable;
 use kraftd_core::image::{Acl, ConfigResource, Image, QuotaEntity, configs};
 use kraftd_core::types::features::ELR_VERSION;
 use kraftd_core::types::{NodeId, Uuid, quote};
+use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
 use kraftd_diagnosis::remedies::{Action, Bootstrap, Remedy, is_plain};
 
 use self::not_undone::NotUndone;
@@ -45,6 +47,7 @@ pub fn is_relevant(change: &Change) -> bool {
 /// last. `topic` is the only one that the user has asked for.
 pub fn steps<'e>(
     now: &Image,
+    defaults: &ReportedDefaults,
     topic: Option<&str>,
     events: impl IntoIterator<Item = &'e Event>,
 ) -> Vec<Step<'e>> {
@@ -73,6 +76,7 @@ pub fn steps<'e>(
                 event,
                 remedies,
                 notes,
+                is_interim: false,
                 needs_consent: false,
                 at,
             };
@@ -88,12 +92,16 @@ pub fn steps<'e>(
             event,
             remedies,
             notes,
+            is_interim: false,
             needs_consent: false,
             at,
         }
     };
     let mut steps = net::of(events.into_iter().map(step).collect());
-    steps.iter_mut().for_each(|it| risk::mark(now, it));
+    steps
+        .iter_mut()
+        .for_each(|it| risk::mark(now, defaults, it));
+    steps = interim::add(now, defaults, steps);
     if let Some(topic) = topic {
         confine(&mut steps, topic);
     }

@@ -1,19 +1,23 @@
 //! The settings whose old value can cost messages, or that Kafka's tool cannot set now.
 
+use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
 use kraftd_core::controller::configs::own::APART;
 use kraftd_core::controller::partitions::election::UNCLEAN;
 use kraftd_core::controller::partitions::stop::is_true;
 use kraftd_core::image::{ConfigResource, Image, configs};
 use kraftd_core::keys::{COMPARE_MS, PROTECTIONS, TRUSTED_DISKS};
 use kraftd_core::types::NodeId;
-use kraftd_diagnosis::remedies::retention::may_erase;
-use kraftd_diagnosis::remedies::{Action, MayLose};
+use kraftd_diagnosis::remedies::inheritance::{ConfigEdit, ReportedDefaults};
+use kraftd_diagnosis::remedies::{Action, LOWER_MIN_ISR_COST, MayLose};
 
 use super::step::Step;
 use crate::observer::metadata::change::Change;
 
+const UNREPORTED: &str = "A broker's default for this config is unknown. kraftd reads it with \
+    --bootstrap-server, from a running broker that has applied its dynamic configs.";
+
 /// Adds the note, and turns the command into a comment or removes it.
-pub(super) fn mark(now: &Image, step: &mut Step<'_>) {
+pub(super) fn mark(now: &Image, defaults: &ReportedDefaults, step: &mut Step<'_>) {
     let (Change::Config(change), [remedy]) = (&step.event.change, &mut step.remedies[..]) else {
         return;
     };
@@ -51,17 +55,34 @@ pub(super) fn mark(now: &Image, step: &mut Step<'_>) {
              --bootstrap-controller."
         ));
     }
-    // Below the cluster's default lies the controllers' file, which kraftd has not read here.
-    let cluster = now.config(&ConfigResource::all_brokers());
-    let cluster_default = cluster.and_then(|all| all.get(UNCLEAN));
-    let inherits_unclean = resource.kind != configs::TOPIC || cluster_default.is_none_or(is_true);
-    if let Some(risk) = risk(key, present, old, inherits_unclean) {
-        remedy.may_lose = MayLose::Messages;
-        let unless = old.map_or(", depending on the brokers' default", |_| "");
-        (step.notes).push(format!(
-            "Undoing this change can {risk}{unless}. To accept that, uncomment the command below."
-        ));
+
+    let edit = ConfigEdit {
+        resource,
+        key,
+        value: old,
+    };
+    if lowers_min_isr(now, edit, present) {
+        let note = format!("Undoing this change can lower {MIN_ISR}. {LOWER_MIN_ISR_COST}");
+        step.notes.push(note);
     }
+
+    let effect = defaults.effect_of(now, edit);
+    let risk = if key == UNCLEAN && enables_unclean_elections(now, edit, present) {
+        "lose acknowledged messages in an unclean election"
+    } else if effect.may_erase() {
+        if effect.lacks_report() {
+            step.notes.push(UNREPORTED.to_owned());
+        }
+        "delete messages"
+    } else {
+        return;
+    };
+
+    remedy.may_lose = MayLose::Messages;
+    let unless = old.map_or(", depending on the brokers' default", |_| "");
+    step.notes.push(format!(
+        "Undoing this change can {risk}{unless}. To accept that, uncomment the command below."
+    ));
 }
 
 /// What this value of one of kraftd's configs does, if it turns a protection of messages off.
@@ -78,23 +99,39 @@ fn lost_protection(key: &str, value: &str) -> Option<&'static str> {
     }
 }
 
-/// `None` as a value is a default, which is in the brokers' files.
-fn risk(
-    key: &str,
-    present: Option<&str>,
-    old: Option<&str>,
-    inherits_unclean: bool,
-) -> Option<&'static str> {
-    if key == UNCLEAN {
-        let risk = "lose acknowledged messages in an unclean election";
-        let was_allowed = present.is_some_and(is_true);
-        return (!was_allowed && old.map_or(inherits_unclean, is_true)).then_some(risk);
+/// The cluster-wide value that applies while the edited resource has none.
+fn cluster_default<'a>(now: &'a Image, edit: ConfigEdit<'_>) -> Option<&'a str> {
+    let cluster = ConfigResource::all_brokers();
+    if *edit.resource == cluster {
+        return None;
     }
-    may_erase(key, present, old).then_some("delete messages")
+    now.config(&cluster)?.get(edit.key)
+}
+
+fn enables_unclean_elections(now: &Image, edit: ConfigEdit<'_>, present: Option<&str>) -> bool {
+    // Below the cluster's default lies the controllers' file, which kraftd has not read here.
+    let inherits_unclean =
+        edit.resource.kind != configs::TOPIC || cluster_default(now, edit).is_none_or(is_true);
+    !present.is_some_and(is_true) && edit.value.map_or(inherits_unclean, is_true)
+}
+
+/// Without a dynamic default, the brokers' static configs can have any value.
+fn lowers_min_isr(now: &Image, edit: ConfigEdit<'_>, present: Option<&str>) -> bool {
+    if edit.key != MIN_ISR {
+        return false;
+    }
+
+    let minimum = |value: Option<&str>| {
+        let text = value.or_else(|| cluster_default(now, edit))?;
+        text.trim().parse::<u32>().ok()
+    };
+    minimum(edit.value).unwrap_or(1) < minimum(present).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]
 mod tests {
+    use kraftd_diagnosis::remedies::retention::may_erase;
+
     use super::*;
 
     #[test]
@@ -129,17 +166,34 @@ mod tests {
             ("cleanup.policy", "compact,delete", "", false),
             ("remote.storage.enable", "true", "", true),
             ("remote.storage.enable", "false", "true", false),
-            (UNCLEAN, "false", "true", true),
-            (UNCLEAN, "true", "", false),
             ("log.cleaner.delete.retention.ms", "2000", "1000", true),
             ("min.compaction.lag.ms", "1000", "2000", false),
             ("max.compaction.lag.ms", "2000", "1000", true),
             ("segment.ms", "2000", "1000", false),
         ] {
             let [now, then] = [present, old].map(|it| Some(it).filter(|it| !it.is_empty()));
-            let found = risk(key, now, then, false);
-            assert_eq!(found.is_some(), is_risky, "{key}: {present} to {old}");
+            assert_eq!(
+                may_erase(key, now, then),
+                is_risky,
+                "{key}: {present} to {old}"
+            );
         }
-        assert!(risk(UNCLEAN, Some("false"), None, true).is_some());
+    }
+
+    #[test]
+    fn unclean_elections_are_a_risk_unless_they_are_enabled_already() {
+        let enables = |present, value| {
+            let edit = ConfigEdit {
+                resource: &ConfigResource::topic("a"),
+                key: UNCLEAN,
+                value,
+            };
+            enables_unclean_elections(&Image::empty(), edit, Some(present))
+        };
+
+        assert!(enables("false", Some("true")));
+        assert!(enables("false", None));
+        assert!(!enables("true", None));
+        assert!(!enables("true", Some("false")));
     }
 }

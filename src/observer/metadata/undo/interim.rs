@@ -1,0 +1,87 @@
+//! A command that is only a comment leaves a mistaken short retention in force, and brokers keep
+//! deleting messages. So an active command first sets a longer value.
+
+use std::collections::BTreeMap;
+
+use kraftd_core::image::{Image, configs};
+use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
+use kraftd_diagnosis::remedies::retention::UNLIMITED;
+use kraftd_diagnosis::remedies::{Action, MayLose};
+
+use super::step::Step;
+
+const PURPOSE: &str = "This command raises the short limit at once, and deletes nothing. The \
+    command that undoes the change is a comment below.";
+const NO_LIMIT: &str = "The value -1 sets no limit: watch the disks until you have replaced it.";
+
+/// The longest limits that the script restores at brokers, by the name of the config at a topic.
+type ComingDefaults = BTreeMap<String, i64>;
+
+/// Puts each interim step where its change would be undone, because Kafka validates a config
+/// against others: the next step may restore a `local.retention.ms` above the short retention.
+pub(super) fn add<'e>(
+    now: &Image,
+    defaults: &ReportedDefaults,
+    steps: Vec<Step<'e>>,
+) -> Vec<Step<'e>> {
+    let coming_defaults = coming_defaults(now, defaults, &steps);
+
+    let mut all = Vec::with_capacity(steps.len());
+    for step in steps {
+        all.extend(interim_step(now, defaults, &coming_defaults, &step));
+        all.push(step);
+    }
+    all
+}
+
+fn coming_defaults(now: &Image, defaults: &ReportedDefaults, steps: &[Step<'_>]) -> ComingDefaults {
+    let mut coming = ComingDefaults::new();
+    for edit in steps.iter().filter_map(Step::config_edit) {
+        if edit.resource.kind == configs::BROKER
+            && let Some(limit) = defaults.effect_of(now, edit).longest_limit()
+        {
+            let longest = coming.entry(edit.topic_key().to_owned()).or_default();
+            *longest = limit.max(*longest);
+        }
+    }
+    coming
+}
+
+fn interim_step<'e>(
+    now: &Image,
+    defaults: &ReportedDefaults,
+    coming_defaults: &ComingDefaults,
+    step: &Step<'e>,
+) -> Option<Step<'e>> {
+    let edit = step.config_edit()?;
+    if step.remedies[0].may_lose == MayLose::Nothing {
+        return None;
+    }
+
+    // The same mistake may have shortened the brokers' default too, which the script restores.
+    let will_inherit = edit.resource.kind == configs::TOPIC && edit.value.is_none();
+    let coming_default = if will_inherit {
+        coming_defaults.get(edit.topic_key()).copied()
+    } else {
+        None
+    };
+    let value = defaults.effect_of(now, edit).longer_value(coming_default)?;
+
+    let mut notes = vec![PURPOSE.to_owned()];
+    if value == UNLIMITED {
+        notes.push(NO_LIMIT.to_owned());
+    }
+    let action = Action::SetConfig(
+        edit.resource.clone(),
+        edit.key.to_owned(),
+        value.to_string(),
+    );
+    Some(Step {
+        event: step.event,
+        remedies: vec![action.into()],
+        notes,
+        is_interim: true,
+        needs_consent: false,
+        at: step.at,
+    })
+}
