@@ -18,7 +18,7 @@ use crate::facts::settings::{
 use crate::facts::subject::{Subject, brokers_have};
 use crate::facts::survey::Scope;
 use crate::finding::{Finding, Severity};
-use crate::remedies::Action;
+use crate::remedies::{Action, FEWER_REPLICAS_COST};
 
 const SHARES_TOPIC: &str = "__share_group_state";
 const SHARE_VERSION: &str = "share.version";
@@ -61,7 +61,8 @@ fn impossible_topic(
     );
     let advice = format!(
         "The brokers cannot create {topic}. Add brokers, or lower that replication factor in \
-         server.properties and restart the brokers."
+         server.properties and restart the brokers. {FEWER_REPLICAS_COST} The topic keeps its \
+         replication factor when you add brokers later."
     );
     let is_wanted = !check.is_advice() || subject.scope == Scope::Cluster;
     is_wanted.then(|| Finding::of(check, text, &advice))

@@ -15,7 +15,7 @@ use kraftd_core::types::quote;
 use super::table::Check;
 use crate::facts::condition::Condition;
 use crate::facts::needs::Need;
-use crate::facts::settings::{ControllerSettings, OF_CONTROLLER, OF_NEW_TOPICS};
+use crate::facts::settings::{ControllerSettings, DEFAULT_REPLICAS, OF_CONTROLLER, OF_NEW_TOPICS};
 use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::Finding;
 use crate::remedies::Action;
@@ -188,6 +188,11 @@ fn cure(
         Winner::Cluster => {
             "Correct server.properties or, if it is right, remove the dynamic config with \
              kafka-configs.sh --delete-config."
+        }
+        Winner::Controller if key == DEFAULT_REPLICAS && is_lower => {
+            "A broker uses this config only for topics that it creates automatically. Raise it in \
+             the brokers' server.properties: with fewer replicas, fewer broker failures take a \
+             partition offline or lose its messages."
         }
         Winner::Controller if OF_NEW_TOPICS.contains(&&**key) => {
             "A broker uses this config only for topics that it creates automatically. For other \

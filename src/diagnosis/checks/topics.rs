@@ -20,7 +20,7 @@ use crate::facts::needs::Need;
 use crate::facts::subject::Subject;
 use crate::facts::survey::{Scope, Survey};
 use crate::finding::Finding;
-use crate::remedies::Action;
+use crate::remedies::{Action, FEWER_REPLICAS_COST, LOWER_MIN_ISR_COST};
 
 pub(crate) const STATE_MIN_ISR: &str = "Set a cluster-wide default, or tell kraftd the brokers' \
     value: pass --min-isr or --bootstrap-server to this command or to `kraftd observe`, or set \
@@ -193,6 +193,8 @@ fn of_weakness(
              early. Without {CRASH_DETECTION}=true, the brokers of such a topic are not fenced \
              early after a crash; writes then wait for the session timeout."
         ),
+        Weakness::NoRestart => format!("{advice} {LOWER_MIN_ISR_COST}"),
+        Weakness::UnevenReplicas => format!("{advice} {FEWER_REPLICAS_COST}"),
         _ => advice.to_owned(),
     };
     let text = format!(
@@ -210,17 +212,15 @@ fn of_weakness(
     })
 }
 
-/// The assumption matters only while a partition has replicas outside its ISR.
+/// The assumption matters only while a partition that depends on it has replicas outside its ISR.
 fn assumed_min_isr(subject: &Subject<'_>, survey: &Survey) -> Option<Finding> {
     let defaults = &subject.counts.default_min_isr;
     let value = defaults.assumed().filter(|_| defaults.is_guessed())?;
-    let matters = [Condition::UnderReplicated, Condition::Reassigning];
     let text = format!(
-        "The metadata has no default for {MIN_ISR}, so kraftd assumes {value}. If the brokers' \
-         server.properties has a higher value, more partitions may reject acks=all."
+        "The metadata has no default for {MIN_ISR}, so kraftd assumes {value} for topics without \
+         their own value. If the brokers' server.properties has a higher value, more partitions \
+         may reject acks=all."
     );
-    let is_relevant = matters
-        .iter()
-        .any(|it| survey.affected[*it as usize].count > 0);
+    let is_relevant = survey.depends_on_assumed_min_isr;
     is_relevant.then(|| Finding::advice(Check::MinIsrAssumed, text, STATE_MIN_ISR))
 }

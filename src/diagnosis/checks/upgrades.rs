@@ -58,7 +58,8 @@ fn min_isr_in_files(subject: &Subject<'_>) -> Option<Finding> {
         true => "Before you turn that feature on, set the value as the cluster-wide default:",
         false => {
             "Before you turn that feature on, choose one value, and set it as the cluster-wide \
-             default."
+             default. A value below the highest one lowers the minimum at some brokers, so fewer \
+             broker failures can lose acknowledged messages."
         }
     };
     let action = Action::SetConfig(

@@ -13,6 +13,7 @@ pub const AUTHORIZER: &str = "authorizer.class.name";
 pub const TRANSACTION_LIMIT: &str = "transaction.max.timeout.ms";
 pub const HEARTBEAT: &str = "broker.heartbeat.interval.ms";
 pub const SESSION: &str = "broker.session.timeout.ms";
+pub const DEFAULT_REPLICAS: &str = "default.replication.factor";
 pub const OFFSETS_REPLICAS: &str = "offsets.topic.replication.factor";
 pub const OFFSETS_PARTITIONS: &str = "offsets.topic.num.partitions";
 pub const TRANSACTIONS_REPLICAS: &str = "transaction.state.log.replication.factor";
@@ -70,7 +71,7 @@ pub const OF_CONTROLLER: [&str; 9] = [
 ];
 
 /// A broker reads these keys for the topics that it creates automatically.
-pub const OF_NEW_TOPICS: [&str; 2] = ["default.replication.factor", "num.partitions"];
+pub const OF_NEW_TOPICS: [&str; 2] = [DEFAULT_REPLICAS, "num.partitions"];
 
 /// The values of [`compared_keys`] at a controller.
 pub type ControllerSettings = BTreeMap<String, String>;

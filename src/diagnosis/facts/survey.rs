@@ -48,6 +48,8 @@ pub(crate) struct Survey {
     pub(crate) causes: BTreeMap<Cause, Lists>,
     /// Reassignments without a leader, or with a target that does not run.
     pub(crate) stuck: Listed,
+    /// Whether a partition lacks a replica, and its `min.insync.replicas` is only assumed.
+    pub(crate) depends_on_assumed_min_isr: bool,
 }
 
 impl Survey {
@@ -69,6 +71,15 @@ impl Survey {
                     _ => Trouble::of(image, found.state, min_isr),
                 });
                 survey.add(trouble, found, limit);
+
+                let lacks_replica = trouble.conditions.iter().any(|condition| {
+                    matches!(
+                        condition,
+                        Condition::UnderReplicated | Condition::Reassigning
+                    )
+                });
+                survey.depends_on_assumed_min_isr |=
+                    lacks_replica && min_isr.known_on_leader(found.state.leader()).is_none();
             });
         survey
     }

@@ -26,6 +26,7 @@ pub use self::space::Space;
 use super::facts::listed::{LISTED_MAX, Listed, PartitionName};
 use super::facts::subject::brokers_have;
 use crate::facts::quorum::QuorumView;
+use crate::remedies::FEWER_REPLICAS_COST;
 
 #[derive(Clone, Copy, Debug)]
 pub enum Goal<'a> {
@@ -425,7 +426,7 @@ fn warnings(
     placement: &Placement,
 ) -> Vec<String> {
     let defaults = Defaults::new(image, request.min_isr);
-    let [mut blocked, mut unknown, mut tight] = <[Listed; 3]>::default();
+    let [mut blocked, mut unknown, mut shrunk, mut tight] = <[Listed; 4]>::default();
     for it in moves.iter().filter(|it| it.copies() > 0) {
         let FoundPartition {
             topic, state: old, ..
@@ -445,6 +446,7 @@ fn warnings(
         let FoundPartition {
             topic, state: old, ..
         } = it.partition;
+        shrunk.add(LISTED_MAX, it.partition);
         let min_isr = defaults.of_topic(image, topic.name());
         if min_isr.needed_with(old.leader(), it.replicas.len()) == it.replicas.len() {
             tight.add(LISTED_MAX, it.partition);
@@ -480,6 +482,8 @@ fn warnings(
             "may reject acks=all during the reassignment; pass the brokers' min.insync.replicas \
              with --min-isr",
         ),
+        sentence(&shrunk, "will have fewer replicas")
+            .map(|fact| format!("{fact} {FEWER_REPLICAS_COST}")),
         sentence(
             &tight,
             "will have no more replicas than min ISR, so any broker restart stops their writes",

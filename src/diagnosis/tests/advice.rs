@@ -40,6 +40,44 @@ fn weaknesses_of_a_topic_follow_its_replicas_and_racks() {
 }
 
 #[test]
+fn advice_that_lowers_durability_has_its_cost() {
+    let mut cluster = Cluster::new("---");
+    cluster.topic("tight", &[&[1, 2, 3]]);
+    cluster.set(configs::TOPIC, "tight", MIN_ISR, "3");
+    cluster.topic("uneven", &[&[1, 2, 3], &[2, 3]]);
+
+    for (check, cost) in [
+        ("no-restart", remedies::LOWER_MIN_ISR_COST),
+        ("uneven-replicas", remedies::FEWER_REPLICAS_COST),
+    ] {
+        assert!(cluster.finding(check).advice.ends_with(cost), "{check}");
+    }
+}
+
+#[test]
+fn min_isr_is_assumed_only_for_a_partition_in_trouble_without_a_known_value() {
+    let is_assumed = |cluster: &Cluster| cluster.checks().contains(&"min-isr-assumed");
+    let mut cluster = Cluster::new("---");
+    for name in ["own", "inherits"] {
+        cluster.topic(name, &[&[1, 2, 3]]);
+    }
+    cluster.isr("own", &[1, 2]);
+    assert!(is_assumed(&cluster));
+
+    cluster.set(configs::TOPIC, "own", MIN_ISR, "2");
+    assert!(!is_assumed(&cluster));
+
+    cluster.isr("inherits", &[1, 2]);
+    assert!(is_assumed(&cluster));
+
+    // Only the leader's value counts.
+    cluster.set(configs::BROKER, "2", MIN_ISR, "2");
+    assert!(is_assumed(&cluster));
+    cluster.set(configs::BROKER, "1", MIN_ISR, "2");
+    assert!(!is_assumed(&cluster));
+}
+
+#[test]
 fn min_isr_of_a_topic_in_trouble_is_never_changed() {
     let mut cluster = Cluster::new("---");
     cluster.set(configs::BROKER, "", MIN_ISR, "1");

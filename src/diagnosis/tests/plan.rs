@@ -423,6 +423,18 @@ fn new_factor_copies_least_and_keeps_replicas_in_sync() {
 }
 
 #[test]
+fn only_a_lower_factor_has_the_cost_of_fewer_replicas() {
+    let mut cluster = Cluster::new("----");
+    cluster.topic("t", &[&[1, 2, 3]]);
+
+    for (factor, is_lower) in [(2, true), (4, false)] {
+        let warnings = plan(&cluster.image, Goal::Factor(factor)).warnings.concat();
+        let has_cost = warnings.contains(remedies::FEWER_REPLICAS_COST);
+        assert_eq!(has_cost, is_lower, "{warnings}");
+    }
+}
+
+#[test]
 fn plan_warns_of_racks_demotions_and_the_limit() {
     use kraftd_core::keys::{BROKER_PARTITIONS_MAX, DEMOTED, PROTECTED_TOPICS};
     let mut cluster = Cluster::new("aabc");
