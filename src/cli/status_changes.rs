@@ -4,7 +4,7 @@ use kraftd_core::types::Timestamp;
 use kraftd_core::types::format::clock;
 
 use super::terminal::Text;
-use crate::observer::metadata::client_changes::{RecentChanges, summary};
+use crate::observer::metadata::client_changes::RecentChanges;
 
 /// Writes nothing if the whole window is known to have no such change.
 pub(super) fn write(out: &mut Text, changes: &RecentChanges, now: Timestamp) {
@@ -25,9 +25,9 @@ pub(super) fn write(out: &mut Text, changes: &RecentChanges, now: Timestamp) {
         &format!("Recent changes that can affect clients ({pointer}):"),
     );
 
-    for event in &changes.shown {
-        let time = format!("  {}  ", clock(event.time, now));
-        out.row_with_prose(&[(None, time)], &summary(&event.change));
+    for change in &changes.shown {
+        let time = format!("  {}  ", clock(change.event.time, now));
+        out.row_with_prose(&[(None, time)], &change.summary());
     }
     if let Some(limit) = limit {
         out.prose(2, &limit);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use kraftd_core::controller::configs::own::PREFIX;
+use kraftd_core::image::{Acl, Acls};
 use kraftd_core::types::Timestamp;
 use kraftd_diagnosis::{THROTTLE_RATES, THROTTLED};
 
@@ -13,6 +14,10 @@ pub(super) const WINDOW_MS: i64 = 30 * 60_000;
 
 /// The permission type of an ACL that denies.
 pub(super) const ACL_DENY: i8 = 2;
+
+/// A new topic with so many partitions keeps brokers busy for seconds, and takes their memory and
+/// file descriptors.
+pub(super) const LARGE_TOPIC_PARTITIONS: usize = 500;
 
 /// The last events of a log. They include all that can break clients.
 #[derive(Clone, Debug, Default)]
@@ -27,4 +32,12 @@ pub struct ChangeLog {
 /// sets and removes many replication throttles, which would displace the other changes.
 pub(super) fn is_bookkeeping(key: &str) -> bool {
     key.starts_with(PREFIX) || THROTTLED.contains(&key) || THROTTLE_RATES.contains(&key)
+}
+
+/// Whether no other ACL matches all resources of `added`. `acls` may contain `added` or not.
+///
+/// With `allow.everyone.if.no.acl.found=true`, which Kafka hides, everyone had access until then.
+pub(super) fn is_first_acl(acls: &Acls, added: &Acl) -> bool {
+    let mut matching = acls.about(added.resource_type, &added.resource_name);
+    !matching.any(|other| other != added && other.covers(added))
 }

@@ -3,20 +3,20 @@
 //! A running node takes them from its [`Recent`] events. A command finds them during its replay,
 //! with a `ChangeScanner`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
-use kraftd_core::image::{Acl, Acls, ConfigResource, configs};
+use kraftd_core::image::{Acl, Acls, ConfigResource, Image, configs};
 use kraftd_core::keys::TOPIC_KEYS;
 use kraftd_core::types::features::ELR_VERSION;
-use kraftd_core::types::format::{clock, number};
+use kraftd_core::types::format::{clock, count, number};
 use kraftd_core::types::{Offset, Timestamp, quote};
 use kraftd_diagnosis::Scope;
 use serde_json::{Value, json};
 
-use super::change::{Change, ConfigChange, ConfigKind, Style};
-use super::change_log::{ACL_DENY, ChangeLog, WINDOW_MS, is_bookkeeping};
+use super::change::{Change, ConfigChange, ConfigKind, Definition, Pair, Style};
+use super::change_log::{ACL_DENY, ChangeLog, LARGE_TOPIC_PARTITIONS, WINDOW_MS, is_bookkeeping};
 use super::feed::Event;
 use super::observation::Observation;
 use super::recent::Recent;
@@ -62,7 +62,7 @@ impl ChangeLog {
         Some(RecentChanges::select(
             &self.events[..applied],
             self.missing_until,
-            seen.image().acls(),
+            seen.image(),
             scope,
             seen.subject().as_of,
         ))
@@ -73,7 +73,7 @@ impl ChangeLog {
 #[derive(Clone, Debug)]
 pub struct RecentChanges {
     /// The newest first.
-    pub shown: Vec<Arc<Event>>,
+    pub shown: Vec<RecentChange>,
     /// The number of those that are known, but not shown.
     more: usize,
     /// All changes after this time are known.
@@ -82,13 +82,73 @@ pub struct RecentChanges {
     is_complete: bool,
 }
 
+/// One line of the list.
+#[derive(Clone, Debug)]
+pub struct RecentChange {
+    pub event: Arc<Event>,
+    /// For a created or deleted topic: the partitions of the topic that has its name now.
+    present_partitions: Option<usize>,
+}
+
+impl RecentChange {
+    fn new(event: &Arc<Event>, image: &Image) -> Self {
+        let present_topic = match &event.change {
+            Change::Topic(name, _) => image.topic_by_name(name),
+            _ => None,
+        };
+        Self {
+            event: Arc::clone(event),
+            present_partitions: present_topic.map(|topic| topic.partition_count()),
+        }
+    }
+
+    /// The change in few words. Names from the cluster are escaped, and cut if they are very long.
+    pub fn summary(&self) -> String {
+        match &self.event.change {
+            Change::Topic(name, topic) => self.topic_summary(name, topic),
+            Change::Acl(_, acl) => match &acl.after {
+                Some(added) if self.event.adds_first_acl => format!(
+                    "first ACL of its resource added: {}; with \
+                     allow.everyone.if.no.acl.found=true, all others lose their access",
+                    acl_words(added)
+                ),
+                _ => summary(&self.event.change),
+            },
+            other => summary(other),
+        }
+    }
+
+    fn topic_summary(&self, name: &str, topic: &Pair<Definition>) -> String {
+        let name = quote(name);
+        let Some(deleted) = &topic.before else {
+            let partitions = topic.after.as_ref().map_or(0, |created| created.partitions);
+            return format!(
+                "topic {name} created with {}",
+                count(partitions, "partition")
+            );
+        };
+        let Some(present) = self.present_partitions else {
+            return format!("topic {name} deleted");
+        };
+
+        // With another number of partitions, producers send a key to another partition.
+        let comparison = if present == deleted.partitions {
+            "as before".to_owned()
+        } else {
+            format!("instead of {}", number(deleted.partitions))
+        };
+        let partitions = count(present, "partition");
+        format!("topic {name} deleted; it exists again, with {partitions} {comparison}")
+    }
+}
+
 impl RecentChanges {
     /// Selects from `events`, of which the oldest is first. The window ends at `end`, when the
-    /// cluster has `acls`.
+    /// cluster has `image`.
     pub(super) fn select(
         events: &[Arc<Event>],
         missing_until: Option<Timestamp>,
-        acls: &Acls,
+        image: &Image,
         scope: Scope<'_>,
         end: Timestamp,
     ) -> Self {
@@ -104,14 +164,34 @@ impl RecentChanges {
         let is_for_elr =
             |event: &Event| is_of_broker_min_isr(&event.change) && elr_times.contains(&event.time);
 
+        // An ACL that returns after its deletion restores the former access.
+        let in_window = events.iter().filter(|event| event.time >= window_start);
+        let deleted_acls: HashSet<&Acl> = in_window
+            .filter_map(|event| match &event.change {
+                Change::Acl(_, acl) => acl.before.as_ref(),
+                _ => None,
+            })
+            .collect();
+        let locks_others_out = |event: &Event| match &event.change {
+            Change::Acl(_, acl) if event.adds_first_acl => {
+                let is_restored =
+                    |added| deleted_acls.contains(added) && image.acls().contains(added);
+                !acl.after.as_ref().is_some_and(is_restored)
+            }
+            _ => false,
+        };
+
         let mut selected = events.iter().rev().filter(|event| {
             event.time >= window_start
-                && can_break_clients(&event.change)
+                && (can_break_clients(&event.change) || locks_others_out(event))
                 && !is_for_elr(event)
-                && !is_of_restored_acl(&event.change, acls)
+                && !is_of_restored_acl(&event.change, image.acls())
                 && concerns(&event.change, scope)
         });
-        let shown = selected.by_ref().take(SHOWN_MAX).cloned().collect();
+        let newest = selected.by_ref().take(SHOWN_MAX);
+        let shown = newest
+            .map(|event| RecentChange::new(event, image))
+            .collect();
 
         Self {
             shown,
@@ -149,13 +229,14 @@ impl RecentChanges {
 
     /// The value of `recentChanges` in the status document.
     pub fn json(&self) -> Value {
-        let changes = self.shown.iter().map(|event| {
+        let changes = self.shown.iter().map(|shown| {
+            let event = &shown.event;
             json!({
                 "offset": event.offset.0,
                 "time": iso_time(event.time),
                 "type": event.change.kind(),
                 "path": event.change.path(),
-                "text": summary(&event.change),
+                "text": shown.summary(),
             })
         });
 
@@ -177,7 +258,10 @@ fn can_break_clients(change: &Change) -> bool {
         // After the removal of a quota, a lower default can apply.
         Change::Quota(..) => true,
         Change::Scram(_, credential) => credential.before.is_some(),
-        Change::Topic(_, topic) => topic.before.is_some(),
+        Change::Topic(_, topic) => {
+            let is_large = |created: &Definition| created.partitions >= LARGE_TOPIC_PARTITIONS;
+            topic.after.as_ref().is_none_or(is_large)
+        }
         Change::Config(config) => {
             // kraftd removes the configs of a deleted topic with separate records.
             let lacks_topic = config.resource.kind == configs::TOPIC && config.topic_id.is_none();
@@ -187,7 +271,7 @@ fn can_break_clients(change: &Change) -> bool {
     }
 }
 
-/// The list has no new ALLOW ACLs, so the deletion alone would be a false lead.
+/// The list does not show that such an ACL has returned, so the deletion alone would be a false lead.
 fn is_of_restored_acl(change: &Change, acls: &Acls) -> bool {
     let Change::Acl(_, acl) = change else {
         return false;
@@ -233,8 +317,8 @@ fn is_topic_default(key: &str) -> bool {
         .any(|known| known.fallbacks.contains(&key))
 }
 
-/// A change in few words. Names from the cluster are escaped, and cut if they are very long.
-pub fn summary(change: &Change) -> String {
+/// The words for a change that needs no facts besides itself.
+fn summary(change: &Change) -> String {
     // These words have escaped values, and no secret.
     let values = || change.text(Style::Line);
 
@@ -262,7 +346,6 @@ pub fn summary(change: &Change) -> String {
             let mechanism = names::scram_mechanism(*mechanism);
             format!("{mechanism} credentials of {} {verb}", quote(user))
         }
-        Change::Topic(name, _) => format!("topic {} deleted", quote(name)),
         Change::Config(config) => {
             format!("{}: {} {}", owner(config), quote(&config.key), values())
         }

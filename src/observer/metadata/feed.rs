@@ -20,6 +20,7 @@ use serde_json::{Value, json};
 
 use super::burst::Burst;
 use super::change::Change;
+use super::change_log::is_first_acl;
 use super::changes::Changes;
 use super::{Provenance, iso_time};
 
@@ -32,6 +33,8 @@ pub struct Event {
     pub change: Change,
     /// The request that caused it, if the log has an audit record.
     pub by: Option<Arc<Audit>>,
+    /// The event adds the first ACL of a resource; see [`is_first_acl`].
+    pub(super) adds_first_acl: bool,
     epoch: Epoch,
     /// All subscribers share it.
     line: OnceLock<String>,
@@ -44,6 +47,7 @@ impl Event {
             time: at.time,
             change,
             by: None,
+            adds_first_acl: false,
             epoch: at.epoch,
             line: OnceLock::new(),
         }
@@ -356,7 +360,14 @@ impl Collector<'_> {
             let own = difference.partition();
             let own = own.and_then(|it| group.partitions.get(&(it.topic_id, it.index.0)));
             let offset = own.copied().unwrap_or(group.at.offset);
-            events.push(Event::new(Provenance { offset, ..group.at }, difference));
+
+            let mut event = Event::new(Provenance { offset, ..group.at }, difference);
+            if let Change::Acl(_, acl) = &event.change
+                && let Some(added) = &acl.after
+            {
+                event.adds_first_acl = is_first_acl(image.acls(), added);
+            }
+            events.push(event);
         });
     }
 }

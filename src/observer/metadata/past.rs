@@ -257,7 +257,7 @@ pub(super) fn load_with_changes(
             let mut scanner = ChangeScanner::of(replay);
             let scan = |image: &Image, step: &Step| scanner.scan(image, step);
             let replayer = replay_all(path.name, replay, progress, scan)?;
-            changes = scanner.finish();
+            changes = scanner.finish(replayer.image());
             Ok(replayer)
         })
     };

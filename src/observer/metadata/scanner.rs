@@ -6,15 +6,19 @@
 
 use std::sync::Arc;
 
-use kraftd_core::image::{ConfigResource, Image, QuotaEntity, configs};
-use kraftd_core::records::{ClientQuotaRecord, ConfigRecord, Record, UserScramCredentialRecord};
-use kraftd_core::types::{Offset, Timestamp};
+use kraftd_core::image::{Acl, ConfigResource, Image, QuotaEntity, configs};
+use kraftd_core::records::{
+    AccessControlEntryRecord, ClientQuotaRecord, ConfigRecord, Record, UserScramCredentialRecord,
+};
+use kraftd_core::types::{Offset, Timestamp, Uuid};
 use kraftd_shell::storage::reader::{Replay, Step};
 use serde_json::Value;
 
 use super::Provenance;
 use super::change::{Change, ConfigChange, ConfigKind, Definition, Pair};
-use super::change_log::{ACL_DENY, ChangeLog, WINDOW_MS, is_bookkeeping};
+use super::change_log::{
+    ACL_DENY, ChangeLog, LARGE_TOPIC_PARTITIONS, WINDOW_MS, is_bookkeeping, is_first_acl,
+};
 use super::feed::Event;
 use super::secrets::{REDACTED, is_secret_config};
 
@@ -34,7 +38,69 @@ pub(super) struct ChangeScanner {
     tail_start: Offset,
     log: ChangeLog,
     /// The changes of the open metadata transaction.
-    uncommitted: Vec<Change>,
+    uncommitted: Vec<Event>,
+    creation: Option<Creation>,
+}
+
+/// A new topic whose records may continue. The replay shows the scanner only some of its
+/// partitions, so their number is read from the image afterwards.
+#[derive(Debug)]
+struct Creation {
+    topic_id: Uuid,
+    /// Of the last record before the partitions.
+    position: Provenance,
+}
+
+impl Creation {
+    /// Returns whether the record belongs to the creation.
+    fn absorb(&mut self, image: &Image, step: &Step) -> bool {
+        let name = match &step.record.record {
+            _ if step.time != self.position.time => return false,
+            Record::Partition(partition) => return partition.topic_id == self.topic_id,
+            Record::Config(config) if config.resource_type == configs::TOPIC => {
+                &config.resource_name
+            }
+            Record::ClearElr(clear) => &clear.topic_name,
+            _ => return false,
+        };
+
+        // The configs of a new topic precede its partitions.
+        let is_own = image
+            .topic_by_name(name)
+            .is_some_and(|topic| topic.id() == self.topic_id && topic.partition_count() == 0);
+        if is_own {
+            self.position.offset = step.offset;
+        }
+        is_own
+    }
+
+    /// `None` unless the topic is large. As in the history, the event has the last partition's
+    /// offset.
+    fn into_event(self, image: &Image) -> Option<Event> {
+        let topic = image.topic_by_id(self.topic_id)?;
+        if topic.partition_count() < LARGE_TOPIC_PARTITIONS {
+            return None;
+        }
+
+        let position = Provenance {
+            offset: Offset(self.position.offset.0 + topic.partition_count() as i64),
+            ..self.position
+        };
+        let values = Pair {
+            before: None,
+            after: Some(Definition::outline(topic)),
+        };
+        let change = Change::Topic(topic.name().to_owned(), Box::new(values));
+        Some(Event::new(position, change))
+    }
+}
+
+const fn position_of(step: &Step) -> Provenance {
+    Provenance {
+        offset: step.offset,
+        time: step.time,
+        ..Provenance::NONE
+    }
 }
 
 impl ChangeScanner {
@@ -58,6 +124,7 @@ impl ChangeScanner {
             tail_start: Offset(last.next().0 - CHANGES_MAX as i64),
             log: ChangeLog::default(),
             uncommitted: Vec::new(),
+            creation: None,
         }
     }
 
@@ -68,18 +135,38 @@ impl ChangeScanner {
             return;
         }
 
+        if let Some(creation) = &mut self.creation {
+            if creation.absorb(image, step) {
+                return;
+            }
+            self.end_creation(image);
+        }
+
         // As in the history, the changes of a transaction happen at its end.
         match record {
             Record::EndTransaction(_) => {
-                for change in std::mem::take(&mut self.uncommitted) {
-                    self.add(change, step);
+                for mut event in std::mem::take(&mut self.uncommitted) {
+                    event.offset = step.offset;
+                    event.time = step.time;
+                    self.log.events.push(Arc::new(event));
                 }
                 return;
             }
             Record::AbortTransaction(_) => return self.uncommitted.clear(),
             _ => {}
         }
-        if step.time < self.window_start || !is_candidate(record) {
+        if step.time < self.window_start {
+            return;
+        }
+
+        // A large topic has hundreds of records, so such events need no limit.
+        if let Record::Topic(topic) = record {
+            self.creation = Some(Creation {
+                topic_id: topic.topic_id,
+                position: position_of(step),
+            });
+        }
+        if !is_candidate(image, record) {
             return;
         }
 
@@ -92,31 +179,42 @@ impl ChangeScanner {
         let Some(change) = change_of(image, record) else {
             return;
         };
-        if image.open_transaction().is_some() {
-            self.uncommitted.push(change);
-        } else {
-            self.add(change, step);
+        let mut event = Event::new(position_of(step), change);
+        if let Record::AccessControlEntry(added) = record {
+            event.adds_first_acl = is_first_of_its_resource(image, added);
+        }
+        self.add(image, event);
+    }
+
+    fn end_creation(&mut self, image: &Image) {
+        if let Some(creation) = self.creation.take()
+            && let Some(event) = creation.into_event(image)
+        {
+            self.add(image, event);
         }
     }
 
-    fn add(&mut self, change: Change, step: &Step) {
-        let position = Provenance {
-            offset: step.offset,
-            time: step.time,
-            ..Provenance::NONE
-        };
-        self.log.events.push(Arc::new(Event::new(position, change)));
+    fn add(&mut self, image: &Image, event: Event) {
+        if image.open_transaction().is_some() {
+            self.uncommitted.push(event);
+        } else {
+            self.log.events.push(Arc::new(event));
+        }
     }
 
-    pub(super) fn finish(self) -> ChangeLog {
+    /// `image` has all records.
+    pub(super) fn finish(mut self, image: &Image) -> ChangeLog {
+        self.end_creation(image);
         self.log
     }
 }
 
 /// Whether the record may break clients, or may explain a change of `min.insync.replicas`.
-fn is_candidate(record: &Record) -> bool {
+fn is_candidate(image: &Image, record: &Record) -> bool {
     match record {
-        Record::AccessControlEntry(acl) => acl.permission_type == ACL_DENY,
+        Record::AccessControlEntry(acl) => {
+            acl.permission_type == ACL_DENY || is_first_of_its_resource(image, acl)
+        }
         Record::Config(config) => !is_bookkeeping(&config.name),
         Record::RemoveAccessControlEntry(_)
         | Record::ClientQuota(_)
@@ -126,6 +224,20 @@ fn is_candidate(record: &Record) -> bool {
         | Record::FeatureLevel(_) => true,
         _ => false,
     }
+}
+
+/// Each new ACL costs one lookup, so only its resource pattern is copied.
+fn is_first_of_its_resource(image: &Image, added: &AccessControlEntryRecord) -> bool {
+    let pattern = Acl {
+        resource_type: added.resource_type,
+        resource_name: added.resource_name.clone(),
+        pattern_type: added.pattern_type,
+        principal: String::new(),
+        host: String::new(),
+        operation: added.operation,
+        permission_type: added.permission_type,
+    };
+    is_first_acl(image.acls(), &pattern)
 }
 
 /// What a candidate changes in `image`. `None` if that is nothing, or harmless.

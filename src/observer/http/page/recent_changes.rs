@@ -4,7 +4,6 @@ use kraftd_diagnosis::Scope;
 use maud::{Markup, html};
 
 use super::parts::{Page, ago};
-use crate::observer::metadata::client_changes::summary;
 
 /// Nothing if the whole window is known to have no such change, or without the metadata log.
 pub(super) fn list(page: &Page<'_>, scope: Scope<'_>) -> Markup {
@@ -28,8 +27,8 @@ pub(super) fn list(page: &Page<'_>, scope: Scope<'_>) -> Markup {
                         @else { "Show the history" }
                     }
                 }
-                @for event in &changes.shown {
-                    p { (summary(&event.change)) " " span.dim { (ago(event.time, now)) } }
+                @for change in &changes.shown {
+                    p { (change.summary()) " " span.dim { (ago(change.event.time, now)) } }
                 }
                 @if let Some(limit) = limit { p.dim { (limit) } }
             }

@@ -11,8 +11,8 @@ use kraftd_shell::storage::reader::log_path;
 
 use super::*;
 use crate::observer::metadata::change::Change;
-use crate::observer::metadata::change_log::ChangeLog;
-use crate::observer::metadata::client_changes::{RecentChanges, summary};
+use crate::observer::metadata::change_log::{ChangeLog, LARGE_TOPIC_PARTITIONS};
+use crate::observer::metadata::client_changes::{RecentChange, RecentChanges};
 use crate::observer::metadata::feed::{Event, Feed};
 use crate::observer::metadata::origin::Origin;
 use crate::observer::metadata::past::Start;
@@ -81,23 +81,26 @@ impl Log {
     /// The changes that both a command and a node show at minute 60.
     #[track_caller]
     fn shown(&self, scope: Scope<'_>) -> Vec<String> {
-        let of_command = select(&self.of_command(), scope);
-        assert_eq!(of_command.json(), select(&self.of_node(), scope).json());
+        let mut feed = Feed::new(Image::empty(), Offset::ZERO, Offset::ZERO, false);
+        for batch in &self.batches {
+            feed.apply(batch, &mut Vec::new());
+        }
+
+        let of_command = select_in(feed.image(), &self.of_command(), scope);
+        let of_node = select_in(feed.image(), &self.of_node(), scope);
+        assert_eq!(of_command.json(), of_node.json());
         assert_eq!(of_command.limit(minute(60)), None);
 
-        let events = of_command.shown.iter();
-        events.map(|event| summary(&event.change)).collect()
+        of_command.shown.iter().map(RecentChange::summary).collect()
     }
 }
 
 fn select(log: &ChangeLog, scope: Scope<'_>) -> RecentChanges {
-    RecentChanges::select(
-        &log.events,
-        log.missing_until,
-        Image::empty().acls(),
-        scope,
-        minute(60),
-    )
+    select_in(&Image::empty(), log, scope)
+}
+
+fn select_in(image: &Image, log: &ChangeLog, scope: Scope<'_>) -> RecentChanges {
+    RecentChanges::select(&log.events, log.missing_until, image, scope, minute(60))
 }
 
 fn acl(id: u128, permission_type: i8) -> AccessControlEntryRecord {
@@ -112,6 +115,16 @@ fn acl(id: u128, permission_type: i8) -> AccessControlEntryRecord {
         permission_type,
         ..Default::default()
     }
+}
+
+/// The topic has another ACL from the start.
+fn acl_on_orders(id: u128, permission_type: i8) -> Record {
+    let record = AccessControlEntryRecord {
+        resource_name: "orders".to_owned(),
+        pattern_type: 3,
+        ..acl(id, permission_type)
+    };
+    record.into()
 }
 
 fn delete_acl() -> Record {
@@ -168,8 +181,8 @@ fn each_kind_has_a_short_summary_without_secrets() {
             "ACL deleted: User:a ALLOW READ on TOPIC orders",
         ),
         (
-            acl(1, DENY).into(),
-            r"ACL added: User:eve\n DENY WRITE on TOPIC bill (PREFIXED) from 10.0.0.7",
+            acl_on_orders(1, DENY),
+            r"ACL added: User:eve\n DENY WRITE on TOPIC orders from 10.0.0.7",
         ),
         (
             quota(&[("user", None)], "producer_byte_rate", 1024.0),
@@ -215,7 +228,10 @@ fn harmless_changes_and_bookkeeping_are_left_out() {
     let throttle = "leader.replication.throttled.replicas";
 
     let mut log = Log::with(created);
-    log.append(59, [acl(1, ALLOW).into(), credential("new"), retention(5)]);
+    log.append(
+        59,
+        [acl_on_orders(1, ALLOW), credential("new"), retention(5)],
+    );
     log.append(
         59,
         [
@@ -251,15 +267,94 @@ fn deleted_acl_is_left_out_once_it_exists_again() {
     let mut image = Image::empty();
     image.replay(&restored.into(), Offset::ZERO).unwrap();
 
-    let selected = RecentChanges::select(
-        &changes.events,
-        None,
-        image.acls(),
-        Scope::Cluster,
-        minute(60),
-    );
+    let selected = RecentChanges::select(&changes.events, None, &image, Scope::Cluster, minute(60));
     assert!(selected.shown.is_empty());
     assert_eq!(select(&changes, Scope::Cluster).shown.len(), 1);
+}
+
+#[test]
+fn first_acl_of_a_resource_is_listed_unless_it_only_returns() {
+    let first = "first ACL of its resource added: User:eve\\n ALLOW WRITE on TOPIC bill (PREFIXED) \
+        from 10.0.0.7; with allow.everyone.if.no.acl.found=true, all others lose their access";
+    let on = |id, name: &str, pattern_type| -> Record {
+        let record = AccessControlEntryRecord {
+            resource_name: name.to_owned(),
+            pattern_type,
+            principal: format!("User:{id}"),
+            ..acl(id, ALLOW)
+        };
+        record.into()
+    };
+
+    // The prefix covers the later ACLs.
+    let log = Log::with([acl(1, ALLOW).into(), on(2, "bill", 4), on(3, "billing", 3)]);
+    assert_eq!(log.shown(Scope::Cluster), [first]);
+    assert_eq!(log.shown(Scope::Topic("billing")), [first]);
+    assert!(log.shown(Scope::Topic("orders")).is_empty());
+
+    // A prefix and the wildcard also match topics that had no ACL.
+    let log = Log::with([on(1, "orders", 4), on(2, "*", 3), on(3, "other", 3)]);
+    assert_eq!(log.shown(Scope::Cluster).len(), 2);
+
+    let image = image();
+    let deleted = image.acls().by_id().values().next().unwrap();
+    let log = Log::with([delete_acl(), deleted.record(Uuid::from_u128(99)).into()]);
+    assert!(log.shown(Scope::Cluster).is_empty());
+}
+
+#[test]
+fn deleted_topic_that_exists_again_has_both_numbers_of_partitions() {
+    for (partitions, comparison) in [
+        (1, "1 partition instead of 12"),
+        (12, "12 partitions as before"),
+    ] {
+        let mut log = Log::with([delete_orders()]);
+        log.append(60, topic("orders", 0x3000, partitions));
+
+        let expected = format!("topic orders deleted; it exists again, with {comparison}");
+        assert_eq!(log.shown(Scope::Cluster), [expected]);
+    }
+}
+
+#[test]
+fn only_a_large_new_topic_is_listed() {
+    let large = LARGE_TOPIC_PARTITIONS as i32;
+    let created = "topic large created with 500 partitions";
+    let mut records = topic("large", 0x3000, large);
+    records.insert(1, config(configs::TOPIC, "large", "retention.ms", "1"));
+
+    // The topic ends the log, or other records follow.
+    let mut log = Log::with(records.clone());
+    assert_eq!(log.shown(Scope::Cluster), [created]);
+    log.append(60, topic("smaller", 0x4000, large - 1));
+    log.append(60, [retention(6)]);
+    assert_eq!(log.shown(Scope::Cluster)[1..], [created]);
+    assert_eq!(log.shown(Scope::Broker(2)), [created]);
+
+    let in_transaction = |end: Record| {
+        let begin = vec![BeginTransactionRecord::default().into()];
+        Log::with([begin, records.clone(), vec![end]].concat()).shown(Scope::Cluster)
+    };
+    assert_eq!(
+        in_transaction(EndTransactionRecord::default().into()),
+        [created]
+    );
+    assert!(in_transaction(AbortTransactionRecord::default().into()).is_empty());
+
+    let mut log = Log::new();
+    log.append(20, records);
+    log.append(60, [retention(5)]);
+    assert!(log.shown(Scope::Cluster).is_empty());
+}
+
+#[test]
+fn flood_of_small_topics_and_further_acls_costs_a_command_no_event() {
+    let mut log = Log::with([delete_orders()]);
+    for id in 100..200 {
+        log.append(60, topic(&format!("t{id}"), id, 1));
+        log.append(60, [acl_on_orders(id, ALLOW)]);
+    }
+    assert_eq!(log.of_command().events.len(), 1);
 }
 
 #[test]
@@ -347,7 +442,7 @@ fn flood_of_configs_cuts_the_window_short_but_keeps_the_newest() {
     assert_eq!(log.of_command().events.len(), 2 * CHANGES_MAX);
     for changes in [log.of_command(), log.of_node()] {
         let changes = select(&changes, Scope::Cluster);
-        assert_eq!(changes.shown[0].change.kind(), "acl");
+        assert_eq!(changes.shown[0].event.change.kind(), "acl");
         assert!(changes.more().unwrap().starts_with("at least "));
         assert_eq!(
             changes.limit(minute(60)).unwrap(),
