@@ -6,7 +6,10 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use kraftd_core::types::format::EXAMPLES_MAX;
+use kraftd_core::types::report::Volume;
 use kraftd_core::types::{OneLine, counted};
+use kraftd_diagnosis::Check;
+use kraftd_diagnosis::checks::full_volume;
 use kraftd_shell::storage::strays;
 use kraftd_shell::storage::verify::metadata::Metadata;
 use kraftd_shell::storage::verify::{
@@ -37,6 +40,10 @@ pub fn fsck(
         origin.read(|files| anyhow::Ok(verify::verify::<Metadata>(files, progress)?))?;
     report.path = path.to_path_buf();
     report.findings.extend(stray_notes(path)?);
+    let volume = super::path::volume_of_log_directory(path);
+    report
+        .findings
+        .extend(volume.and_then(|volume| full_volume_note(path, volume)));
 
     let printed = if as_json {
         writeln!(out, "{}", document(&report))
@@ -63,10 +70,17 @@ fn stray_notes(path: &Path) -> anyhow::Result<Vec<Finding>> {
     let image = whole.as_ref().map(|past| &past.image);
     let findings =
         kraftd_diagnosis::checks::strays::findings(&found, image, EXAMPLES_MAX).into_iter();
-    Ok(Vec::from_iter(findings.map(|finding| {
-        let what = format!("{} {}", finding.text, finding.advice);
-        Finding::note(finding.check.name(), path, what).advise(&finding.advice)
-    })))
+    Ok(findings.map(|finding| note(path, &finding)).collect())
+}
+
+/// Only a note: the verdict and the exit code are about the files.
+fn full_volume_note(path: &Path, volume: Volume) -> Option<Finding> {
+    full_volume::finding(volume).map(|finding| note(path, &finding))
+}
+
+fn note(path: &Path, finding: &kraftd_diagnosis::Finding) -> Finding {
+    let what = format!("{} {}", finding.text, finding.advice);
+    Finding::note(finding.check.name(), path, what).advise(&finding.advice)
 }
 
 const fn name(severity: Severity) -> &'static str {
@@ -80,7 +94,11 @@ const fn name(severity: Severity) -> &'static str {
 
 /// The verdict and what it means.
 fn verdict(report: &Report) -> (&'static str, &'static str) {
+    let mut checks = report.findings.iter().map(|finding| finding.check);
+    let is_full = checks.any(|check| check == Check::DiskFilling.name());
+
     match report.verdict() {
+        Severity::Note if is_full => ("sound", "the files are intact, but their volume is full"),
         Severity::Note => ("sound", "nothing is wrong"),
         Severity::Torn => (
             "torn",
@@ -259,6 +277,39 @@ mod tests {
             text.ends_with(": sound, 0 findings: nothing is wrong\n"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn full_volume_is_a_note_that_the_last_line_repeats() {
+        let volume = Volume {
+            total: 40_000_000,
+            free: 0,
+        };
+        let mut report = Report::default();
+        report
+            .findings
+            .extend(full_volume_note(Path::new("data"), volume));
+        assert_eq!(report.verdict(), Severity::Note);
+        assert_eq!(document(&report)["notes"][0]["check"], "disk-filling");
+
+        let mut out = Vec::new();
+        print(&report, &mut out).unwrap();
+        let text = String::from_utf8(out).unwrap();
+        assert!(text.contains("100 % full"), "{text}");
+        let summary = "sound, 0 findings: the files are intact, but their volume is full\n";
+        assert!(text.ends_with(summary), "{text}");
+    }
+
+    #[test]
+    fn only_a_log_directory_has_a_volume() {
+        use crate::cli::path::volume_of_log_directory;
+
+        let dir = copy();
+        assert_eq!(volume_of_log_directory(dir.path()), None);
+        assert_eq!(volume_of_log_directory(&dir.path().join(LOG)), None);
+
+        std::fs::write(dir.path().join("meta.properties"), "").unwrap();
+        assert!(volume_of_log_directory(dir.path()).is_some_and(|volume| volume.total > 0));
     }
 
     #[test]

@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
+use kraftd_core::types::report::Volume;
+use kraftd_shell::storage::listing::Location;
 
 #[derive(Debug, thiserror::Error)]
 #[error("this argument cannot be stdin or stdout (-): name a file or directory")]
@@ -24,4 +26,10 @@ pub(super) fn named<P: AsRef<Path>>(path: P) -> Result<P, StreamNotAllowed> {
 /// [`named`] as the parser of an argument.
 pub(super) fn parser() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().try_map(named)
+}
+
+/// `None` unless `path` is a node's log directory, or the metadata partition in one.
+pub(super) fn volume_of_log_directory(path: &Path) -> Option<Volume> {
+    let root = Location::of(path).root?;
+    crate::runtime::volume(&root)
 }

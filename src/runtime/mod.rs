@@ -70,6 +70,7 @@ pub use self::logins::{Logins, secure};
 use self::message::Message;
 pub use self::meter::Measurement;
 use self::monitor::Monitor;
+pub use self::own_facts::volume;
 use self::parts::FirstImage;
 pub use self::parts::{check_authorizer, settings_in};
 pub use self::protections::try_file;

@@ -26,7 +26,8 @@ pub(super) async fn keep_current(live: Weak<Live>) {
     }
 }
 
-fn volume(dir: &Path) -> Option<Volume> {
+/// The volume that contains `dir`, with the space that is free for a process without privileges.
+pub fn volume(dir: &Path) -> Option<Volume> {
     let disk = rustix::fs::statvfs(dir)
         .ok()
         .filter(|disk| disk.f_blocks > 0)?;

@@ -25,6 +25,7 @@ pub(super) use self::session::BrokerSession;
 pub(super) use self::watch::Extent;
 use super::addresses::SourceArgs;
 use super::past::Past;
+use super::path::volume_of_log_directory;
 use super::remote::{self, Remote};
 use super::{progress, report};
 use crate::observer::metadata::change_log::ChangeLog;
@@ -214,6 +215,7 @@ impl<'a> Collector<'a> {
             facts.source.kind = SourceKind::Files {
                 end: past.provenance.applied(),
                 strays: strays::list(path)?,
+                volume: volume_of_log_directory(path),
             };
         }
 

@@ -9,6 +9,7 @@ pub(super) mod conflicts;
 pub(super) mod cut_off;
 pub(super) mod elections;
 pub(super) mod first_acl;
+pub mod full_volume;
 pub mod histories;
 mod in_force;
 mod limits;

@@ -61,7 +61,7 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
                 ));
             }
         }
-        SourceKind::Files { end, strays } => {
+        SourceKind::Files { end, strays, .. } => {
             let end = files_end(*end, subject.now);
             let text = format!("{end}.");
             let advice = "For the quorum and later changes, use --bootstrap-controller.";

@@ -3,6 +3,7 @@
 use kraftd_common::Failure;
 use kraftd_common::stray::Stray;
 use kraftd_core::types::format::{clock, number};
+use kraftd_core::types::report::Volume;
 use kraftd_core::types::{Offset, Timestamp};
 
 use super::broker_view::BrokerView;
@@ -31,6 +32,8 @@ pub enum SourceKind {
     Files {
         end: Applied,
         strays: Vec<Stray>,
+        /// That of a log directory. The space beside a backup says nothing about a node.
+        volume: Option<Volume>,
     },
     Brokers(BrokerView),
     /// The image is empty.

@@ -63,6 +63,36 @@ fn internal_topic_that_cannot_be_created_is_judged_in_both_views() {
 }
 
 #[test]
+fn log_directory_on_a_full_volume_is_a_problem() {
+    use kraftd_core::types::report::Volume;
+
+    use crate::facts::source::SourceKind;
+
+    const MB: i64 = 1_000_000;
+    for (total, free, is_full) in [
+        (40 * MB, 0, true),
+        (100_000 * MB, 500 * MB, true),
+        (40 * MB, 4 * MB, false),
+        (10_000_000 * MB, 50_000 * MB, false),
+    ] {
+        let mut cluster = Cluster::new("-");
+        cluster.facts.source.kind = SourceKind::Files {
+            end: health::Applied {
+                offset: cluster.end,
+                time: cluster.now,
+            },
+            strays: Vec::new(),
+            volume: Some(Volume { total, free }),
+        };
+
+        let verdict = diagnose(&cluster.subject(Scope::Cluster), &Default::default());
+        let worst = verdict.problems().next().map(|found| found.check.name());
+        let expected = if is_full { "disk-filling" } else { "stale" };
+        assert_eq!(worst, Some(expected), "{free} of {total}");
+    }
+}
+
+#[test]
 fn size_limit_without_its_zeros_is_a_problem_wherever_it_is_set() {
     for (kind, name, key) in [
         (configs::BROKER, "", "message.max.bytes"),
