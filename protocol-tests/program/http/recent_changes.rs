@@ -182,13 +182,18 @@ impl Cluster {
 fn changes_that_can_break_clients_are_listed_below_a_healthy_verdict() {
     let cluster = Cluster::start();
     cluster.create_with_config("old");
-    cluster.kraftd.allow("User:shop", WRITE, (TOPIC, "orders"));
     cluster.set_password(1);
     cluster.kraftd.set("", "kraftd.max.partitions", 1_000);
     assert!(!cluster.status(&[]).contains(HEADING));
     assert!(!cluster.client.get("/").body.contains(HEADING));
     assert_eq!(cluster.changes(&[])["changes"], serde_json::json!([]));
 
+    let first = "; as the first ACL of its resource, it locks out all others if \
+                 allow.everyone.if.no.acl.found=true";
+    cluster.kraftd.allow("User:shop", WRITE, (TOPIC, "orders"));
+    cluster.assert_newest(&format!(
+        "ACL added: User:shop ALLOW WRITE on TOPIC orders{first}"
+    ));
     cluster.delete_acls("User:shop");
     cluster.assert_newest("ACL deleted: User:shop ALLOW WRITE on TOPIC orders");
     cluster.set_password(2);
@@ -202,8 +207,9 @@ fn changes_that_can_break_clients_are_listed_below_a_healthy_verdict() {
     cluster.assert_newest("topic old deleted");
     cluster.deny("User:<b>\u{1b}[2J");
 
+    let denial = r"ACL added: User:<b>\u{1b}[2J DENY WRITE on TOPIC other".to_owned() + first;
     let newest = [
-        r"ACL added: User:<b>\u{1b}[2J DENY WRITE on TOPIC other",
+        denial.as_str(),
         "topic old deleted",
         "topic orders: max.message.bytes set to 1000",
     ];
@@ -215,7 +221,7 @@ fn changes_that_can_break_clients_are_listed_below_a_healthy_verdict() {
     for text in [of_cluster, cluster.status_after_snapshot()] {
         let lines = text.lines().skip_while(|line| !line.starts_with(HEADING));
         let lines = Vec::from_iter(lines);
-        assert!(lines[0].contains("4 more in `kraftd history`"), "{text}");
+        assert!(lines[0].contains("5 more in `kraftd history`"), "{text}");
         for (line, change) in lines[1..4].iter().zip(newest) {
             assert!(line.ends_with(change), "{text}");
         }
@@ -224,14 +230,14 @@ fn changes_that_can_break_clients_are_listed_below_a_healthy_verdict() {
 
     let page = cluster.client.get("/");
     page.assert(200, r"ACL added: User:&lt;b&gt;\u{1b}[2J DENY WRITE");
-    page.assert(200, "4 more in the history");
+    page.assert(200, "5 more in the history");
 
     let types = |flag| {
         let changes = cluster.changes(&[flag]);
         let changes = changes["changes"].as_array().unwrap().iter();
         Vec::from_iter(changes.map(|change| change["type"].clone()))
     };
-    assert_eq!(types("--topic=orders"), ["config", "acl"]);
+    assert_eq!(types("--topic=orders"), ["config", "acl", "acl"]);
     assert_eq!(types("--broker=7"), ["topic"]);
 
     let of_topic = cluster.client.get("/?view=topic&name=orders");

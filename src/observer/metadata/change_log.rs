@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use kraftd_core::controller::configs::own::PREFIX;
-use kraftd_core::image::{Acl, Acls};
 use kraftd_core::types::Timestamp;
 use kraftd_diagnosis::{THROTTLE_RATES, THROTTLED};
 
@@ -32,12 +31,4 @@ pub struct ChangeLog {
 /// sets and removes many replication throttles, which would displace the other changes.
 pub(super) fn is_bookkeeping(key: &str) -> bool {
     key.starts_with(PREFIX) || THROTTLED.contains(&key) || THROTTLE_RATES.contains(&key)
-}
-
-/// Whether no other ACL matches all resources of `added`. `acls` may contain `added` or not.
-///
-/// With `allow.everyone.if.no.acl.found=true`, which Kafka hides, everyone had access until then.
-pub(super) fn is_first_acl(acls: &Acls, added: &Acl) -> bool {
-    let mut matching = acls.about(added.resource_type, &added.resource_name);
-    !matching.any(|other| other != added && other.covers(added))
 }

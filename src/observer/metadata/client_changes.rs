@@ -108,8 +108,8 @@ impl RecentChange {
             Change::Topic(name, topic) => self.topic_summary(name, topic),
             Change::Acl(_, acl) => match &acl.after {
                 Some(added) if self.event.adds_first_acl => format!(
-                    "first ACL of its resource added: {}; with \
-                     allow.everyone.if.no.acl.found=true, all others lose their access",
+                    "ACL added: {}; as the first ACL of its resource, it locks out all others if \
+                     allow.everyone.if.no.acl.found=true",
                     acl_words(added)
                 ),
                 _ => summary(&self.event.change),
@@ -271,7 +271,7 @@ fn can_break_clients(change: &Change) -> bool {
     }
 }
 
-/// The list does not show that such an ACL has returned, so the deletion alone would be a false lead.
+/// The list does not show the return of such an ACL, so its deletion would be a false lead.
 fn is_of_restored_acl(change: &Change, acls: &Acls) -> bool {
     let Change::Acl(_, acl) = change else {
         return false;

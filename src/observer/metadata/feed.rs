@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use kraftd_core::image::replayer::{Admission, BadRecord, OnFault, Replayer, Visitor};
-use kraftd_core::image::{Image, QuotaEntity, configs, quota_record};
+use kraftd_core::image::{Acl, Acls, Image, QuotaEntity, configs, quota_record};
 use kraftd_core::raft::ControlRecord;
 use kraftd_core::records::audit::Audit;
 use kraftd_core::records::batch::{Batch, RawRecord};
@@ -20,7 +20,6 @@ use serde_json::{Value, json};
 
 use super::burst::Burst;
 use super::change::Change;
-use super::change_log::is_first_acl;
 use super::changes::Changes;
 use super::{Provenance, iso_time};
 
@@ -370,6 +369,14 @@ impl Collector<'_> {
             events.push(event);
         });
     }
+}
+
+/// Whether no other ACL matches all resources of `added`. `acls` may contain `added` or not.
+///
+/// With `allow.everyone.if.no.acl.found=true`, which Kafka hides, everyone had access until then.
+pub(super) fn is_first_acl(acls: &Acls, added: &Acl) -> bool {
+    let mut matching = acls.about(added.resource_type, &added.resource_name);
+    !matching.any(|other| other != added && other.covers(added))
 }
 
 fn partition_of(image: &Image, record: &Record) -> Option<(Uuid, i32)> {

@@ -16,10 +16,8 @@ use serde_json::Value;
 
 use super::Provenance;
 use super::change::{Change, ConfigChange, ConfigKind, Definition, Pair};
-use super::change_log::{
-    ACL_DENY, ChangeLog, LARGE_TOPIC_PARTITIONS, WINDOW_MS, is_bookkeeping, is_first_acl,
-};
-use super::feed::Event;
+use super::change_log::{ACL_DENY, ChangeLog, LARGE_TOPIC_PARTITIONS, WINDOW_MS, is_bookkeeping};
+use super::feed::{Event, is_first_acl};
 use super::secrets::{REDACTED, is_secret_config};
 
 /// After so many changes within the window, the scanner skips to the last so many records of the

@@ -50,6 +50,8 @@ pub(super) fn one(page: &Page<'_>, name: &str) -> Markup {
         };
     };
     let before = page.query.with("at", event.offset.prev());
+    // A new topic has no messages that a default could delete.
+    let no_defaults = ReportedDefaults::default();
     html! {
         section {
             div.answer {
@@ -77,7 +79,7 @@ pub(super) fn one(page: &Page<'_>, name: &str) -> Markup {
             section {
                 div.head { h2 { "Create it again" } }
                 div.answer {
-                    @for step in undo::steps(page.image, &ReportedDefaults::default(), None, [event]) {
+                    @for step in undo::steps(page.image, &no_defaults, None, [event]) {
                         @for note in &step.notes { p { (note) } }
                         @for text in &step.commands() { (command(text)) }
                     }

@@ -274,8 +274,8 @@ fn deleted_acl_is_left_out_once_it_exists_again() {
 
 #[test]
 fn first_acl_of_a_resource_is_listed_unless_it_only_returns() {
-    let first = "first ACL of its resource added: User:eve\\n ALLOW WRITE on TOPIC bill (PREFIXED) \
-        from 10.0.0.7; with allow.everyone.if.no.acl.found=true, all others lose their access";
+    let first = "ACL added: User:eve\\n ALLOW WRITE on TOPIC bill (PREFIXED) from 10.0.0.7; as the \
+        first ACL of its resource, it locks out all others if allow.everyone.if.no.acl.found=true";
     let on = |id, name: &str, pattern_type| -> Record {
         let record = AccessControlEntryRecord {
             resource_name: name.to_owned(),
