@@ -136,6 +136,7 @@ checks! {
         /// An open transaction blocks consumers for longer than `transaction.max.timeout.ms`.
         TransactionHanging "transaction-hanging" Outages [Transactions];
         /// A broker's disk is nearly full, or will fill within minutes or hours at a steady rate.
+        /// Or the volume of the log directory that `status` reads is full.
         DiskFilling "disk-filling" Outages [Disks] => KraftDiskFilling;
         /// Applications keep creating new producers at a high rate.
         ProducerFlood "producer-flood" Outages [History] => KraftProducerFlood;
@@ -280,7 +281,7 @@ checks! {
         MinIsrAboveReplicas "min-isr-above-replicas" Topics [Moves TopicSettings] +OfTopics;
         /// A topic has three or more replicas, but a minimum ISR of 1.
         WeakMinIsr "weak-min-isr" Topics [Moves TopicSettings] +OfTopics;
-        /// Replicas are out of sync, and the metadata has no default minimum ISR.
+        /// Replicas are out of sync, and the metadata has no minimum ISR for their partition.
         MinIsrAssumed "min-isr-assumed" Topics [Metadata];
         /// The topic or the cluster enables unclean elections.
         UncleanElection "unclean-election" Topics [TopicSettings] +OfTopics;
