@@ -118,7 +118,7 @@ fn metrics_status_and_page_follow_the_cluster() {
         1
     );
     kraftd.call(1, &heartbeat.with_want_fence(true));
-    let cause = "Broker 7 stopped responding at ";
+    let cause = "Broker 7 stopped responding, and was fenced at ";
     let status = client.await_text("/api/v1/status", cause).json();
     assert_eq!(status["verdict"], "critical");
     let effect = "300 partitions are offline: t000-0, t000-1, t001-0, t001-1, t002-0 and 295 more.";

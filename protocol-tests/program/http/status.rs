@@ -57,7 +57,10 @@ fn command_and_route_agree_across_a_snapshot_and_a_restart() {
     ] {
         assert_eq!(route[key], command[key], "{key}");
     }
-    assert!(status(2, &cluster).starts_with("Critical: broker 7 stopped responding at "));
+    assert!(
+        status(2, &cluster)
+            .starts_with("Critical: broker 7 stopped responding, and was fenced at ")
+    );
 
     kraftd.server.signal(Signal::USR1);
     kraftd.await_line("wrote the snapshot");

@@ -67,6 +67,12 @@ fn state(subject: &Subject<'_>, id: i32, since: Option<Since>) -> String {
             BrokerEvent::Registered => {
                 format!("Broker {id} is not active yet: it began to start at {time}.")
             }
+            // The record has the time of the fencing, which comes a session timeout later.
+            BrokerEvent::FellSilent
+                if !subject.quorum().has_note(NodeId(id), NoteKind::Crashed) =>
+            {
+                format!("Broker {id} stopped responding, and was fenced at {time}.")
+            }
             _ => format!("Broker {id} {} at {time}.", subject.words(id, event)),
         };
     }

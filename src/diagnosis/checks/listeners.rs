@@ -113,7 +113,9 @@ const fn cure(step: Option<CallStep>) -> &'static str {
         }
         Some(CallStep::Connect) => {
             "Compare advertised.listeners with listeners, and check port mappings and firewalls. \
-             If the broker has just died, it will be fenced within seconds."
+             If only new connections time out, the broker may have reached max.connections: find \
+             the client that holds most of them. If the broker has just died, it will be fenced \
+             within seconds."
         }
         Some(CallStep::Tls) => {
             "Check the certificate in the keystore of that listener: its issuer, its validity \

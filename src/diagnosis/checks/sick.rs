@@ -215,18 +215,29 @@ fn effects(subject: &Subject<'_>, sick: &Diagnosis) -> Vec<Effect> {
         true => form(blocked.count, "takes", "take"),
         false => "may take",
     };
-    let state = format!("{} under-replicated", form(short.count, "is", "are"));
+    let blocked_text = format!(
+        "{} {verb} no acks=all writes",
+        count(blocked.count, "partition")
+    );
+
+    // A blocked partition can be under-replicated too.
+    let noun = if blocked.count > 0 {
+        "more partition"
+    } else {
+        "partition"
+    };
+    let short_text = format!(
+        "{} {} under-replicated",
+        count(short.count, noun),
+        form(short.count, "is", "are")
+    );
+
     let all = [
-        (
-            Condition::UnderMinIsr,
-            blocked,
-            format!("{verb} no acks=all writes"),
-        ),
-        (Condition::UnderReplicated, short, state),
+        (Condition::UnderMinIsr, blocked, blocked_text),
+        (Condition::UnderReplicated, short, short_text),
     ];
     let all = all.into_iter().filter(|it| it.1.count > 0);
-    Vec::from_iter(all.map(|(condition, partitions, what)| {
-        let count_text = format!("{} {what}", count(partitions.count, "partition"));
+    Vec::from_iter(all.map(|(condition, partitions, count_text)| {
         let effect = Effect {
             condition,
             text: format!("{count_text}: {}.", partitions.examples()),
@@ -295,8 +306,8 @@ fn cure(subject: &Subject<'_>, diagnosis: &Diagnosis, blocks: bool) -> (String, 
     let cost = Cost::of(subject, id);
     if cost.harms_others {
         return inspect(format!(
-            "{repair} Stopping the broker would fail over the partitions that it leads, but would \
-             harm other partitions or lose messages: `kraftd can-stop --node {id}` lists them."
+            "{repair} Stopping the broker would fail over some partitions, but would harm others \
+             or lose messages: `kraftd can-stop --node {id}` lists them."
         ));
     }
     let how = match diagnosis.illness {

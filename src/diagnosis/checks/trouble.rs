@@ -205,7 +205,10 @@ fn directory_cure(subject: &Subject<'_>, id: i32) -> String {
         false if is_described => "The broker's log says why it failed. Repair or replace the disk",
         false => "Check that each volume is mounted and in log.dirs. Repair a disk that has failed",
     };
-    format!("{cure}, then restart broker {id}.")
+    format!(
+        "{cure}, then restart broker {id}. A new disk must be formatted first: see \
+         docs/guide/emergencies.md#a-disk-failed."
+    )
 }
 
 /// Adds what is measured of the missing followers. One that does not advance gets no advice to
