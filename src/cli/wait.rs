@@ -14,6 +14,8 @@ use super::report;
 
 /// The shortest pause between two attempts.
 const PAUSE: Duration = Duration::from_secs(1);
+/// The shortest time between two progress notes that differ only in their numbers.
+const FIGURES_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The value of `--wait`.
 #[derive(Clone, Copy, Debug)]
@@ -36,7 +38,8 @@ pub(super) struct Wait {
     limit: Duration,
     start: Instant,
     attempt_start: Instant,
-    last_reason: Option<String>,
+    /// The last progress note, and when it was printed.
+    last_note: Option<(String, Instant)>,
 }
 
 impl Wait {
@@ -57,7 +60,7 @@ impl Wait {
             limit,
             start,
             attempt_start: start,
-            last_reason: None,
+            last_note: None,
         }
     }
 
@@ -71,9 +74,10 @@ impl Wait {
 
     /// Says for what the command waits, if that has changed, and sleeps until the next attempt.
     pub(super) fn pause(&mut self, reason: String) {
-        if self.last_reason.as_ref() != Some(&reason) {
+        let last_note = self.last_note.as_ref();
+        if last_note.is_none_or(|(last, at)| is_news(last, &reason, at.elapsed())) {
             report::progress(&format!("waiting: {reason}"));
-            self.last_reason = Some(reason);
+            self.last_note = Some((reason, now()));
         }
 
         // An attempt can copy the metadata, so a large cluster is asked less often.
@@ -81,6 +85,12 @@ impl Wait {
         sleep(pause.min(self.time_left()));
         self.attempt_start = now();
     }
+}
+
+/// Ages and counts change with each attempt, so they alone renew a note only now and then.
+fn is_news(last: &str, reason: &str, since_last: Duration) -> bool {
+    let words = |text: &str| text.replace(|letter: char| letter.is_ascii_digit(), "");
+    last != reason && (since_last >= FIGURES_INTERVAL || words(last) != words(reason))
 }
 
 /// The result of one attempt.
@@ -120,6 +130,9 @@ pub(super) fn until_success<C: AsRef<Remote>>(
         let mut client = client();
         let reason = match attempt(&mut client) {
             Ok(outcome) if outcome.code == 0 || outcome.is_final || wait.is_over() => {
+                if outcome.code != 0 && flag.is_some() && wait.is_over() {
+                    report::progress("the time limit of --wait has passed");
+                }
                 let code = ExitCode::from(outcome.code);
                 return Ok(report::print_found(code, &outcome.output));
             }

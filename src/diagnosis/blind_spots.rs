@@ -103,8 +103,11 @@ pub(super) fn line(subject: &Subject<'_>, gaps: &[Gap]) -> Option<String> {
             Fix::ReachControllers | Fix::ClusterAction => "the controllers and their metadata log",
             _ => area(gap.need),
         };
+        if groups.iter().any(|(_, areas)| areas.contains(&area)) {
+            continue;
+        }
+
         match groups.iter_mut().find(|(known, _)| *known == fix) {
-            Some((_, areas)) if areas.contains(&area) => {}
             Some((_, areas)) => areas.push(area),
             None => groups.push((fix, vec![area])),
         }

@@ -112,10 +112,10 @@ const fn cure(step: Option<CallStep>) -> &'static str {
             "Correct the host name in advertised.listeners, or make it resolve."
         }
         Some(CallStep::Connect) => {
-            "Compare advertised.listeners with listeners, and check port mappings and firewalls. \
-             If only new connections time out, the broker may have reached max.connections: find \
-             the client that holds most of them. If the broker has just died, it will be fenced \
-             within seconds."
+            "If the broker has just died, it will be fenced within seconds. Otherwise compare \
+             advertised.listeners with listeners, and check port mappings and firewalls. If only \
+             new connections time out, the broker may have reached max.connections: find the \
+             client that holds most of them."
         }
         Some(CallStep::Tls) => {
             "Check the certificate in the keystore of that listener: its issuer, its validity \

@@ -30,4 +30,4 @@ pub mod table;
 pub(super) mod topics;
 pub(super) mod trouble;
 pub(super) mod upgrades;
-mod voter_lists;
+pub(crate) mod voter_lists;

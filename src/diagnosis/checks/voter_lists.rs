@@ -29,7 +29,7 @@ pub(super) fn missing_voters(quorum: &QuorumView, settings: &Settings) -> Vec<No
 }
 
 /// The advice for the active brokers. `cut_off` reports those that are fenced already.
-pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
+pub(crate) fn finding(subject: &Subject<'_>) -> Option<Finding> {
     let mut brokers = Vec::new();
     let mut voters = BTreeSet::new();
     for (id, settings) in subject.facts.broker_settings(subject.image()) {

@@ -13,6 +13,7 @@ use super::question::{Evidence, Question, Reply};
 use crate::checks::outages::forecasts;
 use crate::checks::second_process;
 use crate::checks::topics::STATE_MIN_ISR;
+use crate::checks::voter_lists;
 use crate::facts::condition::Condition;
 use crate::facts::counts::Counts;
 use crate::facts::layout::Weakness;
@@ -353,6 +354,21 @@ pub(super) fn warnings(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<Str
     let lines = of_others
         .take(EXAMPLES_MAX)
         .map(|found| format!("Warning, another node may fail meanwhile: {}", found.text));
+
+    // The leader's stop is the election that such a broker may not survive.
+    let leader = evidence.quorum().leader;
+    let unlisted = if leader.is_some_and(|id| nodes.contains(&id.0)) {
+        voter_lists::finding(&subject)
+    } else {
+        None
+    };
+    let lines = lines.chain(unlisted.map(|found| {
+        format!(
+            "Warning, the next leader may cut a broker off: {} {}",
+            found.text, found.advice
+        )
+    }));
+
     let blind = evidence
         .facts
         .sampling

@@ -19,7 +19,8 @@ fn dead_broker_is_one_finding_with_all_its_effects() {
     assert_eq!((verdict.title, verdict.problems().count()), ("Critical", 1));
     assert_eq!(
         verdict.summary,
-        "Broker 3 stopped responding, and was fenced at 00:00:10 UTC. 1 partition is offline: scratch-0."
+        "Broker 3 stopped responding, and was fenced at 00:00:10 UTC. 1 partition is offline: \
+         scratch-0."
     );
     let effects = verdict.findings[0].effects.iter().map(|it| &it.text);
     assert!(effects.skip(1).eq([

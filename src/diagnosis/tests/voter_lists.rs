@@ -110,3 +110,19 @@ fn fenced_broker_that_fetches_is_told_to_restart_only_if_its_list_is_right() {
     let advice = advice_when_fenced(dynamic, &format!("{VOTERS}={SHORT}"));
     assert!(advice.contains("its heartbeats fail"), "{advice}");
 }
+
+#[test]
+fn can_stop_warns_before_the_leader_stops() {
+    let cluster = cluster(11, &[(VOTERS, SHORT)]);
+    for (id, warns) in [(11, true), (12, false)] {
+        let evidence = crate::stop::Evidence {
+            image: &cluster.image,
+            offset: cluster.end,
+            facts: &cluster.facts,
+            doubt: None,
+        };
+        let answer = stop::question(&[id]).answer(evidence).unwrap();
+        let text = answer.lines.join(" ");
+        assert_eq!(text.contains("without voter 13"), warns, "{text}");
+    }
+}

@@ -93,9 +93,16 @@ fn plain(value: Value) -> String {
 }
 
 fn short_value(key: &str, value: &str) -> String {
+    if let Some(duration) = as_duration(key, value) {
+        return duration;
+    }
+
+    // Without its unit, a retention of 168 reads as the hours that someone has meant.
+    let is_positive = value.parse::<u64>().is_ok_and(|number| number > 0);
     match value {
         "" => "\"\"".to_owned(),
-        _ => as_duration(key, value).unwrap_or_else(|| quote(value)),
+        _ if is_positive && key.ends_with("retention.ms") => format!("{value} ms"),
+        _ => quote(value),
     }
 }
 

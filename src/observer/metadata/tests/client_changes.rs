@@ -196,7 +196,7 @@ fn each_kind_has_a_short_summary_without_secrets() {
             delete_credential.into(),
             "SCRAM-SHA-256 credentials of a/b deleted",
         ),
-        (retention(60_000), "topic orders: retention.ms 5 -> 1 min"),
+        (retention(60_000), "topic orders: retention.ms 5 ms -> 1 min"),
         (
             delete_config("orders", "retention.ms"),
             "topic orders: retention.ms removed, was 5",
@@ -364,7 +364,7 @@ fn newest_three_of_the_window_are_shown() {
         log.append(at_minute, [retention(at_minute)]);
     }
 
-    let expected = ["55 -> 60", "50 -> 55", "40 -> 50"];
+    let expected = ["55 ms -> 60 ms", "50 ms -> 55 ms", "40 ms -> 50 ms"];
     let expected = expected.map(|values| format!("topic orders: retention.ms {values}"));
     assert_eq!(log.shown(Scope::Cluster), expected);
 
