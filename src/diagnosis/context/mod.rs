@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::brokers::BrokerContext;
 pub use self::quorum::{HANDOVER_MS, QuorumPhase};
-use crate::checks::table::Check;
+use crate::checks::table::{Check, Trait};
 use crate::facts::cluster::ClusterFacts;
 use crate::facts::fact::Fact;
 use crate::facts::phase::NodePhase;
@@ -125,8 +125,12 @@ impl Context {
     /// rolling restart shows some findings twice: at a stop and at a start, or at each election.
     pub(crate) fn is_expected(&self, finding: &Finding) -> bool {
         if let [id] = finding.brokers[..] {
-            let broker = self.brokers.get(&id);
-            return broker.is_some_and(|broker| broker.is_planned);
+            // Once the broker runs, its restart explains only that it still catches up.
+            return self.brokers.get(&id).is_some_and(|broker| {
+                let can_be_result =
+                    broker.phase != NodePhase::Running || finding.check.has(Trait::Symptom);
+                broker.is_planned && can_be_result
+            });
         }
 
         let phase = finding.controller.and_then(|id| self.controllers.get(&id));

@@ -119,6 +119,18 @@ fn first_start_is_no_failure_but_a_crash_after_a_clean_restart_is_one() {
 }
 
 #[test]
+fn clean_restart_does_not_excuse_the_pauses_of_a_running_broker() {
+    let mut node = Node::new();
+    node.restart(2, true);
+    node.watch(30);
+
+    for severity in [Severity::Healthy, Severity::Degraded] {
+        node.stall(2);
+        assert_eq!(node.watch(4).severity, severity);
+    }
+}
+
+#[test]
 fn present_problem_leads_the_summary_before_a_worse_absent_one() {
     // The absent problem is at another node, or at the same one.
     for id in [2, 3] {

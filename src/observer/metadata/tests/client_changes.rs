@@ -196,7 +196,10 @@ fn each_kind_has_a_short_summary_without_secrets() {
             delete_credential.into(),
             "SCRAM-SHA-256 credentials of a/b deleted",
         ),
-        (retention(60_000), "topic orders: retention.ms 5 ms -> 1 min"),
+        (
+            retention(60_000),
+            "topic orders: retention.ms 5 ms -> 1 min",
+        ),
         (
             delete_config("orders", "retention.ms"),
             "topic orders: retention.ms removed, was 5",
