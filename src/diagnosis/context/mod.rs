@@ -11,7 +11,8 @@
 //! | the quorum has no leader | `frozen.rs` | ports show which brokers are down; no advice waits |
 //! | a reassignment loads a broker | `reassignments.rs` | the finding names the reassignment |
 //!
-//! A context never makes a problem healthy, and "starting" and "handing over" have time limits.
+//! "Starting" and "handing over" have time limits. Both leave a finding about the quorum in place,
+//! in other words, so that `can-stop` stays as strict as without them.
 
 mod brokers;
 pub(crate) mod frozen;
