@@ -202,7 +202,7 @@ fn each_kind_has_a_short_summary_without_secrets() {
         ),
         (
             delete_config("orders", "retention.ms"),
-            "topic orders: retention.ms removed, was 5",
+            "topic orders: retention.ms removed, was 5 ms",
         ),
         (
             config(configs::BROKER, "", "ssl.key.password", "hush 2"),
