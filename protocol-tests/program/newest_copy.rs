@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use kraftd::observer::metadata::past::{self, At};
+use kraftd::observer::source::past::{self, At};
 use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::records::{FeatureLevelRecord, Record, TopicRecord};
 use kraftd_core::types::features::METADATA_VERSION;

@@ -31,11 +31,13 @@ common:
 diagnosis:
 
 version:
-metadata:
+tree:
+history: tree
+source: history tree
 clients:
-http: metadata version
-runtime: clients http metadata version
-cli: clients http metadata runtime version
+http: history source tree version
+runtime: clients history http source tree version
+cli: clients history http runtime source tree version
 ";
 
 const PURE: [&str; 3] = ["src/common/", "src/core/", "src/diagnosis/"];
@@ -98,7 +100,7 @@ core/raft/extensions/status.rs shell/wire/raft/local_status.rs | the clock in a 
 shell/net/oauth/ shell/net/tls/ runtime/security.rs | validity periods
 shell/server/login.rs shell/server/peer/login.rs | validity periods of logins
 core/controller/security/tokens/ | validity periods of delegation tokens
-observer/metadata/past.rs cli/history.rs cli/collect/mod.rs | ages of records
+observer/source/past.rs cli/history.rs cli/collect/mod.rs | ages of records
 cli/logging.rs cli/quorum/mod.rs cli/storage_tool/ | timestamps in the output
 ";
 

@@ -13,7 +13,9 @@ imports src/core/image/mod.rs | use crate::{\n types::A,\n node::{B},\n}; | 1: `
 imports src/shell/wire/a.rs | use crate::net::Stream; | 1: `wire` must not import `net`
 imports src/shell/pki/a.rs | use crate::config::Scope; | 1: `pki` must not import `config`
 imports src/observer/http/a.rs | use crate::cli::A; | 1: `http` must not import `cli`
-imports src/observer/metadata/a.rs | use crate::observer::http::A; | 1: `metadata` must not
+imports src/observer/source/a.rs | use crate::observer::http::A; | 1: `source` must not
+imports src/observer/history/a.rs | use crate::observer::source::A; | 1: `history` must not
+imports src/observer/tree/a.rs | use crate::observer::history::A; | 1: `tree` must not
 imports src/core/raft/mod.rs | use kafka_protocol::messages; | 1: only `controller`,
 imports src/attic/mod.rs | | 1: `attic` is unknown
 imports src/core/controller/mod.rs | use crate::image::Image; |

@@ -15,7 +15,7 @@ use super::addresses::SourceArgs;
 use super::collect::{Collector, Wanted};
 use super::report;
 use super::terminal::Text;
-use crate::observer::metadata::observation::{Doubt, Observation};
+use crate::observer::source::observation::{Doubt, Observation};
 
 /// The lines after the first that are shown without `--all`, besides those of assumptions.
 const LINES_SHOWN: usize = 20;

@@ -21,7 +21,7 @@ use super::progress::phase;
 use super::remote::Remote;
 use super::verified;
 use super::{path, report};
-use crate::observer::metadata::origin::Origin;
+use crate::observer::source::origin::Origin;
 
 /// No controller has this id, so an unpacked backup cannot start as a voter that forgot its vote.
 const NODE_ID: NodeId = NodeId(i32::MAX);

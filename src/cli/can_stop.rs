@@ -20,7 +20,7 @@ use super::collect::{Collector, Extent, Wanted, denial, findings_of_quorum, now}
 use super::report;
 use super::terminal::Text;
 use super::wait::{self, TimeLimit, Wait};
-use crate::observer::metadata::observation::Observation;
+use crate::observer::source::observation::Observation;
 
 /// The keys of `--json`, for `kraftd help json`.
 pub(super) const JSON: &str = "\

@@ -12,10 +12,10 @@ use super::past::{self, At, Past};
 use super::progress::phase;
 use super::remote::{Remote, files};
 use super::{path, report};
-use crate::observer::metadata::changes::Changes;
-use crate::observer::metadata::iso_time;
-use crate::observer::metadata::origin::Origin;
-use crate::observer::metadata::past::Start;
+use crate::observer::history::diff::Changes;
+use crate::observer::source::origin::Origin;
+use crate::observer::source::past::Start;
+use crate::observer::tree::iso_time;
 
 /// Arguments of `diff`.
 #[derive(Debug, Args)]

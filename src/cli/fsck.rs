@@ -17,7 +17,7 @@ use kraftd_shell::storage::verify::{
 };
 use serde_json::{Value, json};
 
-use crate::observer::metadata::origin::Origin;
+use crate::observer::source::origin::Origin;
 
 /// Exit code without findings. Notes are not findings.
 pub const SOUND: u8 = 0;

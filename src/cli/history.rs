@@ -18,11 +18,12 @@ use super::past::{self, At};
 use super::progress::Progress;
 use super::remote::Remote;
 use super::{network, report};
-use crate::observer::metadata::causes::{Causes, Line, NO_REQUESTER, Sentence, requester};
-use crate::observer::metadata::feed::Event;
-use crate::observer::metadata::history::{self, Filter, History, KINDS, Span};
-use crate::observer::metadata::origin::Origin;
-use crate::observer::metadata::undo;
+use crate::observer::history::causes::{Causes, Line, NO_REQUESTER, Sentence, requester};
+use crate::observer::history::feed::Event;
+use crate::observer::history::filter::{Filter, KINDS};
+use crate::observer::history::undo;
+use crate::observer::source::events::{self, History, Span};
+use crate::observer::source::origin::Origin;
 use crate::runtime::Client;
 
 /// For `kraftd help json`.
@@ -147,7 +148,7 @@ impl Report<'_> {
         let mut progress = |total, done| progress.at(total, done);
         let history = self
             .origin
-            .read(|files| Ok(history::read(files, span, &mut sink, &mut progress)?));
+            .read(|files| Ok(events::read(files, span, &mut sink, &mut progress)?));
         written.map(|()| history)
     }
 

@@ -8,7 +8,7 @@ use kraftd_core::image::ZkMigration;
 use kraftd_core::types::Offset;
 use kraftd_shell::config::{Config, Finding, FindingKind, Severity};
 
-use crate::observer::metadata::origin::Origin;
+use crate::observer::source::origin::Origin;
 
 const KEY: &str = "zookeeper.metadata.migration.enable";
 

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-pub(super) use crate::observer::metadata::past::{At, Past, parse_at};
+pub(super) use crate::observer::source::past::{At, Past, parse_at};
 
 /// The exit code of a command that printed images.
 pub(super) fn exit_code(printed: ExitCode, shown: &[&Past]) -> ExitCode {

@@ -20,7 +20,7 @@ use super::collect::{Collector, Wanted};
 use super::remote::Remote;
 use super::terminal::Text;
 use super::{network, path, report};
-use crate::observer::metadata::observation::{Doubt, Observation};
+use crate::observer::source::observation::{Doubt, Observation};
 use crate::runtime::Client;
 
 /// The partitions in a file of `--batches`. One request may cause at most 10,000 records.

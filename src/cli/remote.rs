@@ -18,7 +18,7 @@ use super::progress::phase;
 use super::{network, report, variables};
 use crate::observer::clients::brokers::{self, Brokers};
 use crate::observer::clients::quorum::survey;
-use crate::observer::metadata::origin::Origin;
+use crate::observer::source::origin::Origin;
 use crate::runtime::observer::Observer;
 use crate::runtime::{Client, ClientConfig, ClientOptions, exit_on_stop};
 

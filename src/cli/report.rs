@@ -16,7 +16,7 @@ use kraftd_diagnosis::Severity;
 
 use super::fit::{self, TextLines};
 use super::terminal::Text;
-use crate::observer::metadata::text::one_line;
+use crate::observer::tree::text::one_line;
 use crate::runtime::stderr;
 
 const TITLE: &str = "kraftd:";

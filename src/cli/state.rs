@@ -13,7 +13,7 @@ use super::past::{self, At};
 use super::progress::phase;
 use super::remote::Remote;
 use super::{path, report};
-use crate::observer::metadata::{Unknown, View, json, text};
+use crate::observer::tree::{Unknown, View, json, text};
 
 /// Arguments of `state`.
 #[derive(Debug, Args)]

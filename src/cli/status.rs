@@ -12,7 +12,7 @@ use super::ignore::IgnoreArgs;
 use super::terminal::Text;
 use super::wait::{self, Outcome, TimeLimit};
 use super::{report, status_text};
-use crate::observer::metadata::client_changes::RecentChanges;
+use crate::observer::source::client_changes::RecentChanges;
 
 /// The keys of `--json`, for `kraftd help json`.
 pub(super) const JSON: &str = "\

@@ -4,7 +4,7 @@ use kraftd_core::types::Timestamp;
 use kraftd_core::types::format::clock;
 
 use super::terminal::Text;
-use crate::observer::metadata::client_changes::RecentChanges;
+use crate::observer::source::client_changes::RecentChanges;
 
 /// Writes nothing if the whole window is known to have no such change.
 pub(super) fn write(out: &mut Text, changes: &RecentChanges, now: Timestamp) {

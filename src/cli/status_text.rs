@@ -9,7 +9,7 @@ use kraftd_diagnosis::{Check, Effect, Entry, Finding, Scope, Severity, Subject, 
 
 use super::status_changes;
 use super::terminal::Text;
-use crate::observer::metadata::client_changes::RecentChanges;
+use crate::observer::source::client_changes::RecentChanges;
 
 /// The answers of a healthy cluster to frequent questions that no advice answers.
 fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {

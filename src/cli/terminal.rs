@@ -11,7 +11,7 @@ use kraftd_diagnosis::Severity;
 use regex::Regex;
 
 use super::fit::{self, COLUMN_MIN};
-use crate::observer::metadata::text::one_line;
+use crate::observer::tree::text::one_line;
 
 /// Longer lines are hard to read, even in a wide terminal.
 const WIDTH_MAX: usize = 120;

@@ -10,10 +10,10 @@ use kraftd_shell::storage::verify::metadata::Metadata;
 use kraftd_shell::storage::verify::{Severity, verify};
 use serde_json::Value;
 
-use crate::observer::metadata::iso_time;
-use crate::observer::metadata::leaf::provenance_json;
-use crate::observer::metadata::origin::Origin;
-use crate::observer::metadata::past::Past;
+use crate::observer::source::origin::Origin;
+use crate::observer::source::past::Past;
+use crate::observer::tree::iso_time;
+use crate::observer::tree::leaf::provenance_json;
 
 /// Begins a phase, such as "Writing". The result takes its total and the part that is done.
 pub(crate) type Phase = fn(&'static str) -> Box<dyn FnMut(u64, u64)>;

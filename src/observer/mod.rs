@@ -4,11 +4,15 @@
 //! |---|---|
 //! | [`http`] | probes, metrics, the JSON API and the status page |
 //! | `clients` | the queries to brokers and voters for what the log does not say |
-//! | [`metadata`] | the metadata and its history, from files or a running node, as text and JSON |
+//! | [`source`] | images and events, read from files or from a running node |
+//! | [`history`] | what has changed between images, its causes, and how to undo it |
+//! | [`tree`] | one image as a tree of named nodes, in text and JSON |
 //!
 //! `kraftd-diagnosis` judges what this part reads, and `runtime` owns the processes. Start with
-//! `metadata/live.rs`, which is what a running node shares with its readers.
+//! `source/live.rs`, which is what a running node shares with its readers.
 
 pub(crate) mod clients;
+pub mod history;
 pub mod http;
-pub mod metadata;
+pub mod source;
+pub mod tree;

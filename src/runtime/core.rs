@@ -26,7 +26,7 @@ use super::message::Message;
 use super::redirect;
 use super::snapshot::Loader;
 use super::status::{self, Reporter};
-use crate::observer::metadata::live::Live;
+use crate::observer::source::live::Live;
 
 /// The core while its thread sleeps.
 #[derive(Default)]

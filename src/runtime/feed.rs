@@ -15,14 +15,14 @@ use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 
 use super::snapshot;
-use crate::observer::metadata::Provenance;
-use crate::observer::metadata::burst::Burst;
-use crate::observer::metadata::feed::{Event, Feed};
-use crate::observer::metadata::follower::{LogFollower, Read};
-use crate::observer::metadata::history;
-use crate::observer::metadata::live::Live;
-use crate::observer::metadata::past::Start;
-use crate::observer::metadata::recent::{EVENTS_MAX, Recent};
+use crate::observer::history::burst::Burst;
+use crate::observer::history::feed::{Event, Feed};
+use crate::observer::source::events;
+use crate::observer::source::follower::{LogFollower, Read};
+use crate::observer::source::live::Live;
+use crate::observer::source::past::Start;
+use crate::observer::source::recent::{EVENTS_MAX, Recent};
+use crate::observer::tree::Provenance;
 
 /// The first and the longest pause while committed records are not on this node's disk.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_secs(2));
@@ -328,7 +328,7 @@ fn add_older(live: &Live, begin: Start, stop: &watch::Receiver<()>) {
     };
     let end = begin.offset;
     if start.offset < end {
-        match history::read_recent(live.dir(), end, &mut sink) {
+        match events::read_recent(live.dir(), end, &mut sink) {
             Ok(Some(skipped)) => older.skip(skipped),
             Ok(None) => {}
             Err(why) => {

@@ -79,7 +79,7 @@ use self::signals::Signals;
 pub use self::signals::exit_on_stop;
 pub use self::snapshot::load_whole as load_snapshot;
 use self::thread::CoreThread;
-use crate::observer::metadata::live::Live;
+use crate::observer::source::live::Live;
 
 /// How long pending responses may take when the process stops.
 const RESPONSES_TIMEOUT: Duration = Duration::from_secs(5);

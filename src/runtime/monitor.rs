@@ -12,7 +12,7 @@ use super::prober::Prober;
 use super::security::Secured;
 use super::{feed, progress, systemd, voters};
 use crate::observer::http;
-use crate::observer::metadata::live::Live;
+use crate::observer::source::live::Live;
 
 /// The HTTP server, if it is configured. Dropping it stops the server.
 pub(super) struct Monitor(Option<http::Server>);

@@ -9,7 +9,7 @@ use kraftd_diagnosis::facts::digest::Digester;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::observer::metadata::live::Live;
+use crate::observer::source::live::Live;
 
 const PERIOD: Duration = Duration::from_secs(1);
 

@@ -18,7 +18,7 @@ use kraftd_shell::server::peer::Connection;
 use tokio::time::{Instant, sleep};
 
 use super::status::Probed;
-use crate::observer::metadata::live::Live;
+use crate::observer::source::live::Live;
 
 /// The time between two checks for work.
 const PERIOD: Duration = Duration::from_millis(100);

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::clock::Clock;
-use crate::observer::metadata::live::Live;
+use crate::observer::source::live::Live;
 
 /// The time between two lines about long work.
 pub const PROGRESS_PERIOD: Duration = Duration::from_secs(3);

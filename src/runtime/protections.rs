@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::logins::Logins;
 use super::parts;
-use crate::observer::metadata::live::Live;
+use crate::observer::source::live::Live;
 
 const PAUSE: Duration = Duration::from_secs(1);
 const PARALLEL: usize = 16;

@@ -13,8 +13,8 @@ use kraftd_shell::net::Tls;
 use kraftd_shell::server::refusals::refusals;
 use kraftd_shell::server::{PeerStatus, Peers};
 
-use crate::observer::metadata::Provenance;
-use crate::observer::metadata::live::Live;
+use crate::observer::source::live::Live;
+use crate::observer::tree::Provenance;
 
 /// The time between two statuses, in milliseconds.
 const PERIOD_MS: u64 = 250;

@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout};
 
 use super::status::Probed;
 use crate::observer::clients::quorum::view;
-use crate::observer::metadata::live::Live;
+use crate::observer::source::live::Live;
 
 const TICK: Duration = Duration::from_secs(1);
 /// The pause between two queries of a voter: while something is wrong, and otherwise.

@@ -5,8 +5,8 @@ mod source;
 
 use std::path::Path;
 
-use kraftd::observer::metadata::follower::{LogFollower, Read};
-use kraftd::observer::metadata::past::{self, At};
+use kraftd::observer::source::follower::{LogFollower, Read};
+use kraftd::observer::source::past::{self, At};
 use kraftd::runtime::observer::mirror::{Mirror, Original, Progress};
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::node::RetentionRules;

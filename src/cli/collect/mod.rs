@@ -28,8 +28,8 @@ use super::past::Past;
 use super::path::volume_of_log_directory;
 use super::remote::{self, Remote};
 use super::{progress, report};
-use crate::observer::metadata::change_log::ChangeLog;
-use crate::observer::metadata::observation::{Metadata, Observation};
+use crate::observer::history::client_events::ChangeLog;
+use crate::observer::source::observation::{Metadata, Observation};
 
 /// The interval between two looks at a quorum that elects a leader.
 const ELECTION_POLL: Duration = Duration::from_millis(200);

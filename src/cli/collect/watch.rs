@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use crate::cli::remote::Remote;
 use crate::cli::{network, report};
 use crate::observer::clients::replica_logs::Listener;
-use crate::observer::metadata::observation::Observation;
+use crate::observer::source::observation::Observation;
 use crate::runtime::{Client, Measurement};
 
 /// Blocked producers leave a gap in few partitions, so the sample is large.

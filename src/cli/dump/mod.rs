@@ -28,7 +28,7 @@ use super::addresses::FetchArgs;
 use super::progress::Progress;
 use super::remote::Remote;
 use super::{path, report};
-use crate::observer::metadata::origin::Origin;
+use crate::observer::source::origin::Origin;
 
 /// Arguments of `dump`.
 #[derive(Clone, Debug, Default, Args)]

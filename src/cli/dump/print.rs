@@ -12,7 +12,7 @@ use kraftd_shell::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 use serde_json::{Map, Value, json};
 
 use super::read::{Read, has_header};
-use crate::observer::metadata::secrets::is_secret_config;
+use crate::observer::tree::secrets::is_secret_config;
 
 /// Replaces a secret, as in Kafka's logs.
 const REDACTED: &str = "(redacted)";

@@ -16,7 +16,7 @@ use super::check::{BROKERS, CONTROLLERS, Role, Side};
 use super::{CURRENT, Profile, Profiles};
 use crate::cli::ignore::IgnoreArgs;
 use crate::cli::{path, report};
-use crate::observer::metadata::text::one_line;
+use crate::observer::tree::text::one_line;
 
 const VARIABLES: [&str; 5] = [
     "KRAFTD_PROFILE",

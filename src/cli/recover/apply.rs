@@ -26,8 +26,8 @@ use super::ports;
 use super::risks::{self, Risk};
 use crate::cli::progress::phase;
 use crate::cli::{path, report};
-use crate::observer::metadata::origin::Origin;
-use crate::observer::metadata::past::Past;
+use crate::observer::source::origin::Origin;
+use crate::observer::source::past::Past;
 use crate::runtime::check_authorizer;
 
 /// Arguments of `apply`.

@@ -9,9 +9,9 @@ use kraftd_shell::storage::backup::rebuild::{Content, Quorum};
 use kraftd_shell::storage::formats::origin_file::Run;
 
 use crate::cli::verified::{self, Phase};
-use crate::observer::metadata::change::Change;
-use crate::observer::metadata::changes::Changes;
-use crate::observer::metadata::past::Past;
+use crate::observer::history::change::Change;
+use crate::observer::history::diff::Changes;
+use crate::observer::source::past::Past;
 
 /// A recovery, complete before the first write.
 pub(crate) struct Plan {

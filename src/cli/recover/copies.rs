@@ -16,8 +16,8 @@ use super::content::{Plan, recency};
 use super::ports;
 use crate::cli::progress::phase;
 use crate::cli::report;
-use crate::observer::metadata::iso_time;
-use crate::observer::metadata::origin::Origin;
+use crate::observer::source::origin::Origin;
+use crate::observer::tree::iso_time;
 
 /// One of the directories that the user has named.
 pub(super) struct Copy<'a> {

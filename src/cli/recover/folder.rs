@@ -15,11 +15,11 @@ use kraftd_shell::storage::listing::PARTITION_DIR;
 use super::content::{matters, position};
 use crate::cli::progress::phase;
 use crate::cli::verified;
-use crate::observer::metadata::change::Change;
-use crate::observer::metadata::changes::Changes;
-use crate::observer::metadata::iso_time;
-use crate::observer::metadata::origin::Origin;
-use crate::observer::metadata::past::{At, Past, Target};
+use crate::observer::history::change::Change;
+use crate::observer::history::diff::Changes;
+use crate::observer::source::origin::Origin;
+use crate::observer::source::past::{At, Past, Target};
+use crate::observer::tree::iso_time;
 
 /// The name of the node's new file in its folder.
 pub(super) const NODE_FILE: &str = "server.properties";

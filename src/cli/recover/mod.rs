@@ -21,7 +21,7 @@ use clap::Args;
 use self::plan::{Request, check_target, prepare};
 use super::progress::phase;
 use super::{path, report};
-use crate::observer::metadata::origin::Origin;
+use crate::observer::source::origin::Origin;
 
 /// Arguments of `recover`.
 #[derive(Debug, Args)]

@@ -20,8 +20,8 @@ use crate::cli::past::Past;
 use crate::cli::progress::phase;
 use crate::cli::report;
 use crate::cli::verified;
-use crate::observer::metadata::iso_time;
-use crate::observer::metadata::origin::Origin;
+use crate::observer::source::origin::Origin;
+use crate::observer::tree::iso_time;
 
 /// The arguments of `recover`, which `move` fills in too.
 pub(super) struct Request<'a> {

@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::content::Plan;
 use crate::cli::verified;
-use crate::observer::metadata::iso_time;
+use crate::observer::tree::iso_time;
 
 fn address(voter: &VoterNode) -> Option<String> {
     let (_, host, port) = voter.endpoints.first().cloned()?;

@@ -18,7 +18,7 @@ use super::print::{START, print_steps};
 use super::voters::VoterArgs;
 use crate::cli::progress::phase;
 use crate::cli::{path, report};
-use crate::observer::metadata::iso_time;
+use crate::observer::tree::iso_time;
 
 /// Arguments of `move`.
 #[derive(Debug, Args)]

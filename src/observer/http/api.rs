@@ -16,9 +16,9 @@ use super::query::Query;
 use super::reader::Reader;
 use super::response::{self, Error, Response};
 use super::workers::Workers;
-use crate::observer::metadata::client_changes::RecentChanges;
-use crate::observer::metadata::live::Live;
-use crate::observer::metadata::{Provenance, iso_time};
+use crate::observer::source::client_changes::RecentChanges;
+use crate::observer::source::live::Live;
+use crate::observer::tree::{Provenance, iso_time};
 
 fn probe(body: &Value) -> Response {
     match body["reason"] {

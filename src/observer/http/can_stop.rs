@@ -16,7 +16,7 @@ use super::facts::Facts;
 use super::query::Query;
 use super::response::{Error, Response};
 use super::workers::Workers;
-use crate::observer::metadata::live::Live;
+use crate::observer::source::live::Live;
 
 const POLL: Duration = Duration::from_millis(25);
 /// A follower gets a report every second, and a proof needs up to four.

@@ -11,8 +11,8 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::response::{self, Chunks, Error, Response};
-use crate::observer::metadata::live::Live;
-use crate::observer::metadata::past::{At, Target};
+use crate::observer::source::live::Live;
+use crate::observer::source::past::{At, Target};
 
 const CONTENT_TYPE: &str = "text/event-stream";
 /// The longest silence, so that proxies keep the connection and a closed one is noticed.
@@ -118,8 +118,9 @@ mod tests {
     use kraftd_core::node::Published;
 
     use super::*;
-    use crate::observer::metadata::feed::Event;
-    use crate::observer::metadata::{Provenance, change::Change};
+    use crate::observer::history::change::Change;
+    use crate::observer::history::feed::Event;
+    use crate::observer::tree::Provenance;
 
     #[tokio::test]
     async fn gap_is_reported_and_an_id_ends_its_offset() {
@@ -139,7 +140,7 @@ mod tests {
         assert!(!live.recent().has_subscribers());
         let mut body = changes(
             Arc::clone(&live),
-            crate::observer::metadata::past::parse_after("2").ok(),
+            crate::observer::source::past::parse_after("2").ok(),
         )
         .into_body();
         for chunk in [

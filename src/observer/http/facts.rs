@@ -10,10 +10,10 @@ use kraftd_diagnosis::acceptance::Acceptance;
 use kraftd_diagnosis::access::{Answer, Question};
 use kraftd_shell::net::Expiry;
 
-use crate::observer::metadata::change_log::ChangeLog;
-use crate::observer::metadata::client_changes::RecentChanges;
-use crate::observer::metadata::live::Live;
-use crate::observer::metadata::observation::Observation;
+use crate::observer::history::client_events::ChangeLog;
+use crate::observer::source::client_changes::RecentChanges;
+use crate::observer::source::live::Live;
+use crate::observer::source::observation::Observation;
 
 pub(super) struct Facts {
     pub(super) seen: Observation,

@@ -19,16 +19,16 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use super::response::Error;
-use crate::observer::metadata::changes::Changes;
-use crate::observer::metadata::live::Live;
-pub(super) use crate::observer::metadata::observation::Metadata;
-use crate::observer::metadata::observation::Observation;
-use crate::observer::metadata::on_demand::OnDemand;
-use crate::observer::metadata::origin::Origin;
-use crate::observer::metadata::past::{At, Target};
-use crate::observer::metadata::series::{Reach, SeriesFollower};
-use crate::observer::metadata::timeline::Follower;
-use crate::observer::metadata::{Provenance, View};
+use crate::observer::history::diff::Changes;
+use crate::observer::source::live::Live;
+pub(super) use crate::observer::source::observation::Metadata;
+use crate::observer::source::observation::Observation;
+use crate::observer::source::on_demand::OnDemand;
+use crate::observer::source::origin::Origin;
+use crate::observer::source::past::{At, Target};
+use crate::observer::source::series::{Reach, SeriesFollower};
+use crate::observer::source::timeline::Follower;
+use crate::observer::tree::{Provenance, View};
 
 /// How often the counts are updated without a request.
 const PERIOD: Duration = Duration::from_secs(10);

@@ -23,8 +23,8 @@ use super::response::{self, Error, Response};
 use super::settings::{LISTENER, Level};
 use super::workers::Workers;
 use super::{api, can_stop, document, events, metrics, page, permission};
-use crate::observer::metadata::json;
-use crate::observer::metadata::past::{parse_after, parse_at};
+use crate::observer::source::past::{parse_after, parse_at};
+use crate::observer::tree::json;
 
 /// The search for similar names takes time for each byte of a selector.
 const SELECTOR_BYTES_MAX: usize = 1024;

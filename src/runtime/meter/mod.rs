@@ -28,7 +28,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use self::jobs::Runner;
 use super::protections::{keep_trying, rights_of};
-use crate::observer::metadata::live::Live;
+use crate::observer::source::live::Live;
 
 const TICK: Duration = Duration::from_millis(TICK_MS);
 /// A node publishes its readings after so many ticks.

@@ -8,7 +8,7 @@ use kraftd_diagnosis::Fact;
 use kraftd_shell::server::brokers::{Pool, Rounds};
 use tokio::time::{Instant, sleep};
 
-use crate::observer::metadata::live::{Live, Sampled};
+use crate::observer::source::live::{Live, Sampled};
 
 const PAUSE: Duration = Duration::from_secs(1);
 /// The time between two warnings about brokers that cannot be queried.

@@ -24,7 +24,7 @@ use super::journal::Journal;
 use super::{Observer, sickness};
 use crate::observer::clients::client_view::{ClientView, Depth};
 use crate::observer::http::{Shown, Sources, Substitute};
-use crate::observer::metadata::live::Live;
+use crate::observer::source::live::Live;
 use crate::runtime::clock::Clock;
 use crate::runtime::meter::Duty;
 use crate::runtime::monitor::Monitor;

@@ -11,10 +11,10 @@ use anyhow::{Context as _, anyhow, bail};
 use kraftd_core::types::{Offset, Timestamp};
 use tokio::sync::{oneshot, watch};
 
-use crate::observer::metadata::feed::Event;
-use crate::observer::metadata::history::{self, Span};
-use crate::observer::metadata::live::Live;
-use crate::observer::metadata::past::{self, At, Target};
+use crate::observer::history::feed::Event;
+use crate::observer::source::events::{self, Span};
+use crate::observer::source::live::Live;
+use crate::observer::source::past::{self, At, Target};
 use crate::runtime::feed::{Begin, Reader};
 
 /// The file with the first offset whose events are not printed yet.
@@ -175,7 +175,7 @@ impl Follow {
             events.extend(more);
             ControlFlow::Continue(())
         };
-        history::read(dir, span, &mut sink, &mut |_, _| ())?;
+        events::read(dir, span, &mut sink, &mut |_, _| ())?;
         let mut out = io::stdout().lock();
         let mut lines = events
             .iter()

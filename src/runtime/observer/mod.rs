@@ -45,7 +45,7 @@ use super::monitor::Monitor;
 use super::parts::{self, FirstImage};
 use super::shell::{self, Shell};
 use super::{credentials, peers, progress, snapshot, stderr};
-use crate::observer::metadata::live::Live;
+use crate::observer::source::live::Live;
 
 /// The first pause between two attempts to find the cluster, and the time between two checks of the
 /// directory.

@@ -11,9 +11,9 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::observer::metadata::follower::{LogFollower, Read};
-use crate::observer::metadata::live::Live;
-use crate::observer::metadata::rehearsal::{self, silently};
+use crate::observer::source::follower::{LogFollower, Read};
+use crate::observer::source::live::Live;
+use crate::observer::source::rehearsal::{self, silently};
 
 const PAUSE: Duration = Duration::from_secs(1);
 

@@ -13,7 +13,7 @@ use kraftd_shell::config::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, S
 use kraftd_shell::server::PeerSettings;
 use tokio::time::sleep;
 
-use crate::observer::metadata::live::Live;
+use crate::observer::source::live::Live;
 use crate::runtime::client::Client;
 use crate::runtime::logins::broker_client;
 use crate::runtime::meter::Duty;

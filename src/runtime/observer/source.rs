@@ -25,7 +25,7 @@ use tokio::time::{sleep, timeout};
 use super::home::{self, Home};
 use super::mirror::{Mirror, Original, Progress};
 use super::{Observer, PAUSE, PRINT_TIMEOUT};
-use crate::observer::metadata::live::Live;
+use crate::observer::source::live::Live;
 use crate::runtime::clock::Clock;
 use crate::runtime::monitor::Monitor;
 use crate::runtime::parts;

@@ -7,12 +7,12 @@ use kraftd_diagnosis::Severity;
 use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, ago, optional, prose, state, text};
-use crate::observer::http::response::Error;
-use crate::observer::metadata::causes::{
+use crate::observer::history::causes::{
     Causes, Line, NO_REQUESTER, Sentence, Subject, is_noise, requester,
 };
-use crate::observer::metadata::change::Change;
-use crate::observer::metadata::history::Filter;
+use crate::observer::history::change::Change;
+use crate::observer::history::filter::Filter;
+use crate::observer::http::response::Error;
 
 const FEED_ENTRIES: usize = 14;
 

@@ -9,9 +9,9 @@ use maud::{Markup, html};
 
 use super::changes;
 use super::parts::{Page, Size, Table, command, config_value, optional, state, text};
-use crate::observer::metadata::causes::requester;
-use crate::observer::metadata::change::Change;
-use crate::observer::metadata::undo;
+use crate::observer::history::causes::requester;
+use crate::observer::history::change::Change;
+use crate::observer::history::undo;
 
 /// Those that the search finds; nothing without a match.
 pub(super) fn list(page: &Page<'_>) -> Markup {

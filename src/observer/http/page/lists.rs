@@ -12,8 +12,8 @@ use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, config_value, optional, text};
 use super::verdict;
-use crate::observer::metadata::names;
-use crate::observer::metadata::secrets::{REDACTED, is_secret_config};
+use crate::observer::tree::names;
+use crate::observer::tree::secrets::{REDACTED, is_secret_config};
 
 pub(super) fn configs(page: &Page<'_>, size: Size) -> Markup {
     let matches = page.matcher();

@@ -26,8 +26,8 @@ use super::facts::Facts;
 use super::query::Query;
 use super::reader::{Metadata, Reader};
 use super::response::{self, Error, Response};
-use crate::observer::metadata::history::Filter;
-use crate::observer::metadata::past::{At, Target, parse_at};
+use crate::observer::history::filter::Filter;
+use crate::observer::source::past::{At, Target, parse_at};
 
 const HTML: &str = "text/html; charset=utf-8";
 

@@ -15,9 +15,9 @@ use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, address, ago, is_blank, optional, prose, state, text};
 use super::{changes, partitions, verdict};
+use crate::observer::history::filter::Filter;
 use crate::observer::http::response::Error;
 use crate::observer::http::workers::in_parallel;
-use crate::observer::metadata::history::Filter;
 
 const BROKER_COLUMNS: [&str; 12] = [
     "Broker",

@@ -9,11 +9,11 @@ use kraftd_core::types::format::{age_ms, count, duration, number};
 use kraftd_diagnosis::{Check, Severity, Verdict};
 use maud::{Markup, Render, html};
 
+use crate::observer::history::feed::Event;
 use crate::observer::http::facts::Facts;
 use crate::observer::http::query::Query;
 use crate::observer::http::reader::Reader;
-use crate::observer::metadata::feed::Event;
-use crate::observer::metadata::iso_time;
+use crate::observer::tree::iso_time;
 
 const PAGE_ROWS: usize = 100;
 const PREVIEW_ROWS: usize = 8;

@@ -10,8 +10,8 @@ use maud::{Markup, html};
 
 use super::graph::{self, COLUMNS};
 use super::parts::Page;
-use crate::observer::metadata::change::Change;
-use crate::observer::metadata::feed::Event;
+use crate::observer::history::change::Change;
+use crate::observer::history::feed::Event;
 
 /// The periods that end with the log: parameter, label and milliseconds.
 const LENGTHS: [(&str, &str, i64); 4] = [

@@ -15,9 +15,9 @@ use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, config_value, optional, short_value, state, text};
 use super::{acls, changes, deleted, partitions, verdict};
+use crate::observer::history::filter::Filter;
 use crate::observer::http::response::Error;
-use crate::observer::metadata::history::Filter;
-use crate::observer::metadata::secrets::is_secret_config;
+use crate::observer::tree::secrets::is_secret_config;
 
 /// The configuration values that the list shows of a topic.
 const VALUES_MAX: usize = 2;

@@ -16,10 +16,10 @@ use kraftd_shell::storage::verify::State as _;
 use kraftd_shell::storage::verify::metadata::Metadata;
 
 use super::mirror::{Mirror, Original};
-use crate::observer::metadata::change::Change;
-use crate::observer::metadata::history::{self, Span};
-use crate::observer::metadata::past::{self, At};
-use crate::observer::metadata::rehearsal;
+use crate::observer::history::change::Change;
+use crate::observer::source::events::{self, Span};
+use crate::observer::source::past::{self, At};
+use crate::observer::source::rehearsal;
 use crate::runtime::{credentials, snapshot};
 
 const ACL: Uuid = Uuid::from_u128(77);
@@ -71,7 +71,7 @@ fn history(dir: &Path) -> String {
         events.extend(more);
         ControlFlow::Continue(())
     };
-    let read = history::read(dir, Span::default(), &mut sink, &mut |_, _| ());
+    let read = events::read(dir, Span::default(), &mut sink, &mut |_, _| ());
     match events.first().map(|it| &it.change) {
         Some(Change::Unknown(why)) => format!("1 of {} events: {why}", events.len()),
         _ => stops(read),

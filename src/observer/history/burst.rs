@@ -1,0 +1,133 @@
+//! More changes of partitions than the recent changes can keep. Only the last ones get an event,
+//! which costs ten times as much as a replay. Mostly the others need no replay either.
+
+use std::collections::VecDeque;
+
+use foldhash::HashSet;
+use kraftd_core::records::batch::{Batch, RawRecord};
+use kraftd_core::records::{Record, RoutineChange, VersionedRecord};
+use kraftd_core::types::Offset;
+
+/// The events of these records can show any partition.
+const SHOW_PARTITIONS: [&str; 5] = [
+    "REMOVE_TOPIC_RECORD",
+    "CLEAR_ELR_RECORD",
+    "BEGIN_TRANSACTION_RECORD",
+    "END_TRANSACTION_RECORD",
+    "ABORT_TRANSACTION_RECORD",
+];
+
+/// Whether `batch` is a part of a large change. A small cluster has few such batches, so its
+/// history stays exact.
+pub fn is_bulk(batch: &Batch) -> bool {
+    const BULK_RECORDS_MIN: u32 = 100;
+
+    batch.count() >= BULK_RECORDS_MIN && !batch.is_control()
+}
+
+/// Whether `batch` is a part of a large change that lies far before the offset `end`. The timeline
+/// and the recent changes keep only the newest changes of partitions, so they skip most of these.
+pub fn is_old_bulk(batch: &Batch, end: Offset) -> bool {
+    /// More than the timeline keeps partitions: two restarts of a broker with 100,000 replicas.
+    const NEWEST_RECORDS: i64 = 500_000;
+
+    is_bulk(batch) && end.0 - batch.end_offset().0 > NEWEST_RECORDS
+}
+
+pub struct Burst {
+    /// The last change without an event.
+    pub last: Offset,
+    /// The only partitions that events show; `None` if all need their replay.
+    pub(super) shown: Option<HashSet<PartitionBytes>>,
+}
+
+impl Burst {
+    /// A burst has more than `most` changes. The last `kept` of them get their events.
+    pub fn find(batches: &[Batch], most: usize, kept: usize) -> Option<Self> {
+        let records: usize = batches.iter().map(|batch| batch.count() as usize).sum();
+        if records <= most {
+            return None;
+        }
+
+        let mut newest = VecDeque::new();
+        let mut changes = 0;
+        let mut shows_all = false;
+        for batch in batches.iter().filter(|batch| !batch.is_control()) {
+            batch.records().visit_values(|offset, value| {
+                if RoutineChange::read(value).is_none() {
+                    let Ok(VersionedRecord { record, .. }) = VersionedRecord::decode(value) else {
+                        return;
+                    };
+                    if !is_change(&record) {
+                        shows_all |= SHOW_PARTITIONS.contains(&record.name());
+                        return;
+                    }
+                }
+
+                changes += 1;
+                if newest.len() > kept {
+                    newest.pop_front();
+                }
+                newest.push_back((offset, partition(value)));
+            });
+        }
+
+        if changes <= most.max(kept) {
+            return None;
+        }
+        let (last, _) = newest.pop_front()?;
+        let shown = newest.into_iter().filter_map(|(_, partition)| partition);
+        Some(Self {
+            last,
+            shown: (!shows_all).then(|| shown.collect()),
+        })
+    }
+
+    /// No change of a partition in `batch` gets an event.
+    pub(in crate::observer) fn of_whole(batch: &Batch) -> Self {
+        Self {
+            last: batch.last_offset(),
+            shown: None,
+        }
+    }
+
+    pub(in crate::observer) fn needs_replay(&self, raw: &RawRecord) -> bool {
+        match (&self.shown, raw.value.as_deref().and_then(partition)) {
+            (Some(shown), Some(it)) if raw.changes_partition() => shown.contains(&it),
+            _ => true,
+        }
+    }
+
+    /// False if `batch` has only routine changes of partitions that no event shows.
+    pub(in crate::observer) fn needs_batch(&self, batch: &Batch) -> bool {
+        let Some(shown) = &self.shown else {
+            return true;
+        };
+        let mut needless = 0;
+        batch.records().visit_values(|_, value| {
+            let is_hidden = partition(value).is_some_and(|own| !shown.contains(&own));
+            needless += u32::from(is_hidden && RoutineChange::read(value).is_some());
+        });
+        needless < batch.count()
+    }
+
+    pub(super) fn hides(&self, record: &Record, offset: Offset) -> bool {
+        offset <= self.last && is_change(record)
+    }
+}
+
+/// The gap after a loss changes each partition with a whole record. A new one has epoch 0.
+const fn is_change(record: &Record) -> bool {
+    match record {
+        Record::Partition(it) => it.partition_epoch > 0,
+        other => matches!(other, Record::PartitionChange(_)),
+    }
+}
+
+/// The index and the topic id of a partition.
+type PartitionBytes = [u8; 20];
+
+/// Both records of a partition have these bytes after frame, type and version.
+fn partition(value: &[u8]) -> Option<PartitionBytes> {
+    value.get(3..)?.first_chunk().copied()
+}

@@ -1,0 +1,87 @@
+//! A created or deleted topic, as far as its sentence and its undoing need it.
+
+use std::collections::BTreeSet;
+
+use kraftd_core::image::{TopicRef, configs};
+use kraftd_core::types::Uuid;
+use kraftd_core::types::format::list;
+
+use crate::observer::tree::secrets::is_secret_config;
+
+/// Linux rejects an argument of more than 128 KiB.
+const ASSIGNMENT_BYTES_MAX: usize = 120_000;
+
+/// What `kafka-topics.sh --create` needs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Definition {
+    pub id: Uuid,
+    /// Whether a reassignment ran, which also changes the order of the replicas.
+    pub was_moving: bool,
+    pub partitions: usize,
+    /// Of the partition with the most.
+    pub replicas: usize,
+    /// As `--replica-assignment` takes it: `1:2,2:3`, without replicas that a reassignment was
+    /// adding. `None` if it is too long for that, or the partitions differ in their replica count.
+    pub assignment: Option<String>,
+    pub configs: Vec<(String, String)>,
+    /// The other keys of the topic. Their values may be secrets.
+    pub unknown_keys: Vec<String>,
+    /// Those with a replica.
+    pub brokers: BTreeSet<i32>,
+}
+
+impl Definition {
+    /// Roughly the memory of its texts.
+    pub(in crate::observer) fn bytes(&self) -> usize {
+        let configs = self.configs.iter().map(|(key, it)| key.len() + it.len());
+        let configs = configs.chain(self.unknown_keys.iter().map(String::len));
+        self.assignment.as_ref().map_or(0, String::len) + configs.sum::<usize>()
+    }
+
+    /// Only the id, the number of partitions and the brokers, which is much faster.
+    pub(in crate::observer::history) fn outline(topic: TopicRef<'_>) -> Self {
+        let mut brokers = BTreeSet::new();
+        for (_, partition) in topic.partitions() {
+            brokers.extend(partition.replicas());
+        }
+
+        Self {
+            id: topic.id(),
+            partitions: topic.partition_count(),
+            brokers,
+            ..Self::default()
+        }
+    }
+
+    pub(in crate::observer::history) fn of(topic: TopicRef<'_>) -> Self {
+        let (mut assignment, mut counts) = (String::new(), BTreeSet::new());
+        let mut brokers = BTreeSet::new();
+        for (_, partition) in topic.partitions() {
+            brokers.extend(partition.replicas());
+            let replicas = partition.replicas().iter();
+            let replicas = replicas.filter(|id| !partition.adding().contains(id));
+            counts.insert(replicas.clone().count());
+            if assignment.len() <= ASSIGNMENT_BYTES_MAX {
+                assignment += &list(replicas).replace(", ", ":");
+                assignment.push(',');
+            }
+        }
+        let is_usable = counts.len() == 1 && assignment.len() <= ASSIGNMENT_BYTES_MAX;
+        assignment.pop();
+        let set = topic.config().into_iter();
+        let set = set.flat_map(|map| map.iter());
+        let keys = set.clone().map(|it| it.0);
+        let unknown = keys.filter(|key| is_secret_config(configs::TOPIC, key));
+        let set = set.filter(|(key, _)| !is_secret_config(configs::TOPIC, key));
+        Self {
+            id: topic.id(),
+            brokers,
+            unknown_keys: unknown.map(str::to_owned).collect(),
+            was_moving: topic.partitions().any(|(_, it)| it.reassigning()),
+            partitions: topic.partition_count(),
+            replicas: counts.last().copied().unwrap_or(0),
+            assignment: is_usable.then_some(assignment),
+            configs: Vec::from_iter(set.map(|(key, value)| (key.to_owned(), value.to_owned()))),
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! A change as JSON, with its type and its place in the tree.
+
+use kraftd_core::node::Replica;
+use kraftd_core::raft::VoterNode;
+use kraftd_core::types::features::{METADATA_VERSION, MetadataVersion};
+use kraftd_core::types::ids::base64url;
+use serde_json::{Value, json};
+
+use super::Change;
+use crate::observer::tree::leaf::{Leaf, differing, partition_json};
+use crate::observer::tree::{names, nodes};
+
+impl Change {
+    /// The type of the entry: `topic`, `partition`, `broker`, `config` ...
+    pub const fn kind(&self) -> &'static str {
+        match self {
+            Self::Feature(..) => "feature",
+            Self::Migration(_) => "features",
+            Self::Broker(..) => "broker",
+            Self::Controller(..) => "controller",
+            Self::Topic(..) => "topic",
+            Self::Partition(_) => "partition",
+            Self::Config(_) => "config",
+            Self::Quota(..) => "quota",
+            Self::ProducerIds(_) => "producerIds",
+            Self::Acl(..) => "acl",
+            Self::Scram(..) => "scram",
+            Self::Token(..) => "token",
+            Self::Leader(..) => "leader",
+            Self::KraftVersion(_) | Self::Voters(_) => "voters",
+            Self::Unknown(_) => "unknown",
+            Self::Gap(..) => "gap",
+        }
+    }
+
+    /// The folder of the entry in the tree, and its name; `None` if the image did not change.
+    pub fn place(&self) -> Option<(&'static str, String)> {
+        Some(match self {
+            Self::Feature(name, _) if name == METADATA_VERSION => {
+                ("features", "metadataVersion".to_owned())
+            }
+            Self::Feature(name, _) => ("features", names::finalized(name)),
+            Self::Migration(_) => ("features", "zkMigrationState".to_owned()),
+            Self::Broker(id, _) => ("cluster/brokers", id.to_string()),
+            Self::Controller(id, _) => ("cluster/controllers", id.to_string()),
+            Self::Topic(name, _) => ("topics/byName", name.clone()),
+            Self::Partition(it) => ("topics/byName", format!("{}/{}", it.topic, it.index)),
+            Self::Config(it) => {
+                let resource = names::config_resource(it.resource.kind, &it.resource.name);
+                ("configs", format!("{resource}/{}", it.key))
+            }
+            Self::Quota(entity, key, _) => (
+                "clientQuotas",
+                format!("{}/{key}", names::quota_entity(entity)),
+            ),
+            Self::ProducerIds(_) => ("producerIds", "nextProducerId".to_owned()),
+            Self::Acl(id, _) => ("acls/byId", base64url(*id)),
+            Self::Scram((user, mechanism), _) => (
+                "scram",
+                format!("{}/{user}", names::scram_mechanism(*mechanism)),
+            ),
+            Self::Token(id, _) => ("delegationToken", id.clone()),
+            _ => return None,
+        })
+    }
+
+    /// Empty if the image did not change.
+    pub fn path(&self) -> String {
+        let path = self.place().map(|(dir, name)| format!("{dir}/{name}"));
+        path.unwrap_or_default()
+    }
+
+    /// The values before and after; of an entry that has both, only the fields that differ.
+    pub(super) fn values(&self) -> [Option<Value>; 2] {
+        let fields = |values: [Option<Value>; 2]| differing(values.clone(), &values);
+        let event = |after| [None, Some(after)];
+        match self {
+            Self::Feature(name, it) if name == METADATA_VERSION => {
+                it.map(|level| MetadataVersion(*level).name().into())
+            }
+            Self::Feature(_, it) => it.map(|level| (*level).into()),
+            Self::Migration(it) => it.map(|state| nodes::migration(*state).into()),
+            Self::Broker(_, it) => fields(it.map(|it| Leaf::Broker(it).json(true))),
+            Self::Controller(_, it) => fields(it.map(|it| Leaf::Controller(it).json(true))),
+            Self::Topic(_, it) => {
+                it.map(|it| json!({"id": base64url(it.id), "partitions": it.partitions}))
+            }
+            Self::Partition(it) => fields(it.values.map(partition_json)),
+            Self::Config(it) => it.values.map(|it| it.as_str().into()),
+            Self::Quota(.., it) => it.map(|it| Leaf::Quota(*it).json(true)),
+            Self::ProducerIds(it) => it.map(|id| (*id).into()),
+            Self::Acl(_, it) => fields(it.map(|it| Leaf::Acl(it).json(true))),
+            Self::Scram(_, it) | Self::Token(_, it) => it.map(Value::clone),
+            Self::Leader(id, _) => event(json!({"leader": id.0})),
+            Self::KraftVersion(level) => event(json!({"kraftVersion": level})),
+            Self::Voters(all) => event(json!({"voters": Value::from_iter(all.iter().map(voter))})),
+            Self::Unknown(reason) => event(json!({"reason": reason})),
+            Self::Gap(first, last, is_net) => {
+                event(json!({"firstOffset": first.0, "lastOffset": last.0, "netChanges": is_net}))
+            }
+        }
+    }
+
+    /// `added`, `removed` or `changed`.
+    pub fn verb(&self) -> &'static str {
+        verb(&self.values().map(Option::unwrap_or_default))
+    }
+
+    /// All keys but the text.
+    pub(super) fn fields(&self) -> Value {
+        let values = self.values().map(Option::unwrap_or_default);
+        let mut fields = json!({"change": verb(&values), "type": self.kind(), "path": self.path()});
+        [fields["before"], fields["after"]] = values;
+        if let Some(rescue) = self.partition().and_then(|change| change.rescue.as_ref()) {
+            fields["rescue"] = rescue.json();
+        }
+        if let Some(ended) = self
+            .partition()
+            .and_then(|change| change.comparison.as_ref())
+        {
+            fields["comparison"] = ended.json();
+        }
+        fields
+    }
+}
+
+const fn verb(values: &[Value; 2]) -> &'static str {
+    match values {
+        [Value::Null, _] => "added",
+        [_, Value::Null] => "removed",
+        _ => "changed",
+    }
+}
+
+fn voter(voter: &VoterNode) -> Value {
+    let endpoints = voter.endpoints.iter();
+    let urls =
+        endpoints.map(|(name, host, port)| format!("{name}://{}", Replica::address(host, *port)));
+    json!({
+        "id": voter.key.id.0,
+        "directoryId": base64url(voter.key.directory),
+        "endpoints": urls.collect::<Value>(),
+    })
+}

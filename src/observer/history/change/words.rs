@@ -1,0 +1,339 @@
+//! A change in words.
+
+use kraftd_core::image::diff::{BrokerField, PartitionField};
+use kraftd_core::image::{Acl, Broker, Controller, Endpoint};
+use kraftd_core::types::format::{as_duration, count, list};
+use kraftd_core::types::ids::base64url;
+use kraftd_core::types::{Uuid, counted, quote};
+use serde_json::Value;
+
+use super::{Change, ConfigKind, Definition, Pair, PartitionChange, broker_fields};
+use crate::observer::tree::secrets::REDACTED;
+use crate::observer::tree::{names, text};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Style {
+    /// Complete, for `diff` and JSON.
+    Full,
+    /// After the name of the entry, without random ids and leader epochs.
+    Line,
+}
+
+impl Change {
+    pub fn json(&self) -> Value {
+        let mut fields = self.fields();
+        fields["text"] = self.text(Style::Full).into();
+        fields
+    }
+
+    pub fn text(&self, style: Style) -> String {
+        let is_full = style == Style::Full;
+        let join = |clauses: Vec<String>| clauses.join(if is_full { "; " } else { ", " });
+        // These words continue the kind of the entry.
+        let predicate = match self {
+            Self::Broker(_, it) => match it.both() {
+                Some((a, b)) => return join(changed_broker(a, b, is_full)),
+                None => whole_broker(it),
+            },
+            Self::Controller(_, it) => match it.both() {
+                Some((a, b)) => return join(changed_controller(a, b, is_full)),
+                None => presence(it, ["registered", "unregistered", ""]),
+            },
+            Self::Partition(it) if it.values.both().is_some() => {
+                return join(changed_partition(it, is_full));
+            }
+            Self::Partition(it) => whole_partition(it),
+            Self::Topic(_, it) if is_full => full_topic(it),
+            Self::Topic(_, it) => short_topic(it),
+            Self::Token(_, it) => presence(it, ["created", "removed", "renewed or changed"]),
+            _ => return self.clause(style),
+        };
+        match is_full {
+            true => format!("{} {predicate}", self.kind()),
+            false => predicate,
+        }
+    }
+
+    /// For changes whose words need no subject.
+    fn clause(&self, style: Style) -> String {
+        match self {
+            Self::Config(it) if it.kind == ConfigKind::Plain && style == Style::Line => {
+                value(it.values.map(|value| short_value(&it.key, value)))
+            }
+            Self::Acl(_, it) => match it.map(acl) {
+                [None, Some(new)] => format!("added: {new}"),
+                [Some(old), None] => format!("removed: {old}"),
+                both => value(both),
+            },
+            Self::Scram(_, it) => {
+                format!("credential {}", presence(it, ["set", "removed", "changed"]))
+            }
+            Self::Leader(id, epoch) => format!("controller {id} leads epoch {epoch}"),
+            Self::KraftVersion(level) => format!("kraft.version is {level}"),
+            Self::Voters(all) => format!("the voters are {}", list(all.iter().map(|it| it.key.id))),
+            Self::Unknown(reason) => format!("record skipped: {reason}"),
+            Self::Gap(first, last, _) => {
+                format!("the records from offset {first} to {last} are not available")
+            }
+            _ => match self.values() {
+                [Some(old), Some(new)] if old == new && old == REDACTED => "secret changed".into(),
+                values => value(values.map(|it| it.map(plain))),
+            },
+        }
+    }
+}
+
+fn plain(value: Value) -> String {
+    match value {
+        Value::String(text) if text.is_empty() => "\"\"".to_owned(),
+        Value::String(text) => text,
+        Value::Null => "none".to_owned(),
+        other => other.to_string(),
+    }
+}
+
+fn short_value(key: &str, value: &str) -> String {
+    if let Some(duration) = as_duration(key, value) {
+        return duration;
+    }
+
+    // Without its unit, a retention of 168 reads as the hours that someone has meant.
+    let is_positive = value.parse::<u64>().is_ok_and(|number| number > 0);
+    match value {
+        "" => "\"\"".to_owned(),
+        _ if is_positive && key.ends_with("retention.ms") => format!("{value} ms"),
+        _ => quote(value),
+    }
+}
+
+fn value(values: [Option<String>; 2]) -> String {
+    match values {
+        [Some(old), Some(new)] => format!("{old} -> {new}"),
+        [None, Some(new)] => format!("set to {new}"),
+        [old, None] => format!("removed, was {}", old.unwrap_or_default()),
+    }
+}
+
+fn field(name: &str, old: impl ToString, new: impl ToString) -> String {
+    format!("{name} {} -> {}", old.to_string(), new.to_string())
+}
+
+/// The first word for an added entry, the second for a removed one, else the third.
+fn presence<T>(pair: &Pair<T>, [added, removed, changed]: [&str; 3]) -> String {
+    match (&pair.before, &pair.after) {
+        (None, _) => added.to_owned(),
+        (_, None) => removed.to_owned(),
+        _ => changed.to_owned(),
+    }
+}
+
+fn numbers(ids: &[i32]) -> String {
+    match ids {
+        [] => "none".to_owned(),
+        _ => text::numbers(ids),
+    }
+}
+
+fn uuids(ids: &[Uuid]) -> String {
+    match ids {
+        [] => "none".to_owned(),
+        _ => Vec::from_iter(ids.iter().copied().map(base64url)).join(","),
+    }
+}
+
+fn full_topic(pair: &Pair<Definition>) -> String {
+    let size = |it: &Definition| {
+        format!(
+            "{}, id {}",
+            counted(it.partitions, "partition"),
+            base64url(it.id)
+        )
+    };
+    match pair.map(size) {
+        [Some(old), Some(new)] => format!("deleted and created again: {old} -> {new}"),
+        [Some(old), None] => format!("deleted, had {old}"),
+        [None, new] => format!("created, {}", new.unwrap_or_default()),
+    }
+}
+
+fn short_topic(pair: &Pair<Definition>) -> String {
+    let details = pair.iter().last().map(|it| {
+        let sizes = [
+            count(it.partitions, "partition"),
+            count(it.replicas, "replica"),
+        ];
+        let configs = it.configs.iter();
+        let configs = configs.map(|(key, value)| format!("{key}={}", short_value(key, value)));
+        list(sizes.into_iter().chain(configs))
+    });
+    let verb = presence(pair, ["created", "deleted", "deleted and created again"]);
+    format!("{verb} ({})", details.unwrap_or_default())
+}
+
+fn whole_partition(change: &PartitionChange) -> String {
+    match change.values.map(|it| (it.leader, numbers(&it.replicas))) {
+        [_, Some((-1, replicas))] => format!("added: no leader, replicas {replicas}"),
+        [_, Some((id, replicas))] => format!("added: leader {id}, replicas {replicas}"),
+        [old, None] => format!("removed: replicas {}", old.unwrap_or_default().1),
+    }
+}
+
+/// The kind of an election and the end of its comparison, to follow "elected".
+fn election(change: &PartitionChange) -> String {
+    let kind = match &change.rescue {
+        Some(rescue) if rescue.is_unclean => {
+            format!(
+                " in an unclean election, as the more complete replica ({})",
+                rescue.ends()
+            )
+        }
+        Some(rescue) => format!(" as the more complete replica ({})", rescue.ends()),
+        None if change.is_unclean => " in an unclean election".to_owned(),
+        None => String::new(),
+    };
+    match &change.comparison {
+        Some(ended) if ended.doubt().is_some() => {
+            format!("{kind} with a possible loss ({}: {ended})", ended.outcome())
+        }
+        Some(ended) if change.rescue.is_none() => format!("{kind} ({})", ended.outcome()),
+        _ => kind,
+    }
+}
+
+fn changed_partition(change: &PartitionChange, is_full: bool) -> Vec<String> {
+    use PartitionField as F;
+    let (Some((a, b)), mut fields) = (change.values.both(), change.fields.clone()) else {
+        return Vec::new();
+    };
+    fields.sort_by_key(|it| !matches!(it, F::Leader | F::LeaderEpoch));
+    let list = |name: &str, old: &[i32], new: &[i32]| field(name, numbers(old), numbers(new));
+    let how = election(change);
+    let isr = match change.isr_change() {
+        (true, false) => "ISR shrank",
+        (false, true) => "ISR grew",
+        (true, true) => "ISR changed",
+        (false, false) => "ISR reordered",
+    };
+    let epoch = || field("leader epoch", a.leader_epoch, b.leader_epoch);
+    let clauses = fields.iter().filter_map(|it| {
+        Some(match it {
+            F::Leader => {
+                let what = match (a.leader, b.leader) {
+                    (-1, new) => format!("leader {new} elected{how}, had none"),
+                    (old, -1) => format!("leader {old} lost, has none"),
+                    (old, new) => format!("leader moved from {old} to {new}{how}"),
+                };
+                match is_full && fields.contains(&F::LeaderEpoch) {
+                    true => format!("{what}, {}", epoch()),
+                    false => what,
+                }
+            }
+            F::LeaderEpoch if fields.contains(&F::Leader) => return None,
+            F::LeaderEpoch => epoch(),
+            F::Isr => list(isr, &a.isr, &b.isr),
+            F::Replicas => list("replicas", &a.replicas, &b.replicas),
+            F::Adding
+                if b.adding.is_empty() && a.adding.iter().any(|it| !b.replicas.contains(it)) =>
+            {
+                list("reassignment cancelled: adding", &a.adding, &b.adding)
+            }
+            F::Adding => list("adding", &a.adding, &b.adding),
+            F::Removing => list("removing", &a.removing, &b.removing),
+            F::Elr => list("ELR", &a.elr, &b.elr),
+            F::LastKnownElr => list("last known ELR", &a.last_known_elr, &b.last_known_elr),
+            F::Directories if change.is_emptied() => {
+                "only replica started in another log directory, empty unless its data was copied"
+                    .to_owned()
+            }
+            F::Directories if !is_full && fields.contains(&F::Replicas) => return None,
+            F::Directories => directories(&a.directories, &b.directories),
+            F::Recovering if change.rescue.is_some() => return None,
+            F::Recovering if b.recovering => "recovering from unclean election".to_owned(),
+            F::Recovering => "recovered".to_owned(),
+            // Every change increments it, so it is shown only if nothing else differs.
+            F::PartitionEpoch if fields.len() > 1 => return None,
+            F::PartitionEpoch => field("partition epoch", a.partition_epoch, b.partition_epoch),
+        })
+    });
+    clauses.collect()
+}
+
+fn directories(old: &[Uuid], new: &[Uuid]) -> String {
+    field("directories", uuids(old), uuids(new))
+}
+
+fn whole_broker(pair: &Pair<Broker>) -> String {
+    match pair.map(|it| (it.epoch.0, it.fenced)) {
+        [_, Some((epoch, true))] => format!("registered, epoch {epoch}, fenced"),
+        [_, Some((epoch, false))] => format!("registered, epoch {epoch}, unfenced"),
+        [old, None] => format!("unregistered, had epoch {}", old.unwrap_or_default().0),
+    }
+}
+
+const FEATURES: &str = "supported features changed";
+
+fn changed_broker(a: &Broker, b: &Broker, is_full: bool) -> Vec<String> {
+    use BrokerField as F;
+    let rack = |broker: &Broker| broker.rack.clone().unwrap_or_else(|| "none".to_owned());
+    let cordoned = |it: &Broker| {
+        it.cordoned
+            .as_deref()
+            .map_or_else(|| "unknown".into(), uuids)
+    };
+    let mut fields = broker_fields(a, b);
+    fields.retain(|it| is_full || *it != F::Incarnation);
+    let clauses = fields.into_iter().map(|it| match it {
+        F::Epoch => field("registered again, epoch", a.epoch, b.epoch),
+        F::Incarnation => incarnation(a.incarnation, b.incarnation),
+        F::Endpoints => listeners(&a.endpoints, &b.endpoints),
+        F::Features => FEATURES.into(),
+        F::Rack => field("rack", rack(a), rack(b)),
+        F::Fenced if b.fenced => "fenced".into(),
+        F::Fenced => "unfenced".into(),
+        F::InControlledShutdown if b.in_controlled_shutdown => "controlled shutdown started".into(),
+        F::InControlledShutdown => "controlled shutdown ended".into(),
+        F::IsMigrating if b.is_migrating => "migrating".into(),
+        F::IsMigrating => "no longer migrating".into(),
+        F::Directories if a.epoch == b.epoch && b.directories.len() < a.directories.len() => {
+            let both = directories(&a.directories, &b.directories);
+            format!("lost a log directory: {both}")
+        }
+        F::Directories => directories(&a.directories, &b.directories),
+        F::Cordoned => field("cordoned directories", cordoned(a), cordoned(b)),
+    });
+    clauses.collect()
+}
+
+fn incarnation(old: Uuid, new: Uuid) -> String {
+    field("incarnation", base64url(old), base64url(new))
+}
+
+fn listeners(a: &[Endpoint], b: &[Endpoint]) -> String {
+    field("listeners", text::listeners(a), text::listeners(b))
+}
+
+fn changed_controller(a: &Controller, b: &Controller, is_full: bool) -> Vec<String> {
+    let ids = is_full.then(|| incarnation(a.incarnation, b.incarnation));
+    let again = list(["registered again".to_owned()].into_iter().chain(ids));
+    let migration = "readiness for a migration from ZooKeeper changed";
+    let clauses = [
+        (a.incarnation != b.incarnation).then_some(again),
+        (a.endpoints != b.endpoints).then(|| listeners(&a.endpoints, &b.endpoints)),
+        (a.features != b.features).then(|| FEATURES.to_owned()),
+        (a.zk_migration_ready != b.zk_migration_ready).then(|| migration.to_owned()),
+    ];
+    clauses.into_iter().flatten().collect()
+}
+
+fn acl(acl: &Acl) -> String {
+    format!(
+        "{} {} {} on {} {} ({}) from {}",
+        acl.principal,
+        names::acl_permission(acl.permission_type),
+        names::acl_operation(acl.operation),
+        names::acl_resource_type(acl.resource_type),
+        acl.resource_name,
+        names::acl_pattern_type(acl.pattern_type),
+        acl.host
+    )
+}

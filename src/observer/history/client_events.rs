@@ -1,0 +1,34 @@
+//! The events from which `status` selects the recent changes that can break clients.
+
+use std::sync::Arc;
+
+use kraftd_core::controller::configs::own::PREFIX;
+use kraftd_core::types::Timestamp;
+use kraftd_diagnosis::{THROTTLE_RATES, THROTTLED};
+
+use super::feed::Event;
+
+/// How long a change counts as recent.
+pub(in crate::observer) const WINDOW_MS: i64 = 30 * 60_000;
+
+/// The permission type of an ACL that denies.
+pub(in crate::observer) const ACL_DENY: i8 = 2;
+
+/// A new topic with so many partitions keeps brokers busy for seconds, and takes their memory and
+/// file descriptors.
+pub(in crate::observer) const LARGE_TOPIC_PARTITIONS: usize = 500;
+
+/// The last events of a log. They include all that can break clients.
+#[derive(Clone, Debug, Default)]
+pub struct ChangeLog {
+    /// The oldest first.
+    pub(in crate::observer) events: Vec<Arc<Event>>,
+    /// Events up to this time may be missing. `None` if none is.
+    pub(in crate::observer) missing_until: Option<Timestamp>,
+}
+
+/// Whether changes of this config are left out. Brokers ignore kraftd's configs. Each reassignment
+/// sets and removes many replication throttles, which would displace the other changes.
+pub(in crate::observer) fn is_bookkeeping(key: &str) -> bool {
+    key.starts_with(PREFIX) || THROTTLED.contains(&key) || THROTTLE_RATES.contains(&key)
+}

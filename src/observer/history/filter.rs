@@ -1,0 +1,39 @@
+//! Selects events by topic, broker and kind.
+
+use super::change::Change;
+
+/// The kinds of events that can be selected.
+pub const KINDS: [&str; 13] = [
+    "topic",
+    "partition",
+    "config",
+    "acl",
+    "quota",
+    "scram",
+    "token",
+    "broker",
+    "controller",
+    "feature",
+    "leader",
+    "voters",
+    "producerIds",
+];
+
+/// The conditions that an event must meet. The default selects all.
+#[derive(Clone, Debug, Default)]
+pub struct Filter {
+    pub topic: Option<String>,
+    pub broker: Option<i32>,
+    /// Any of these, unless it is empty.
+    pub kinds: Vec<String>,
+}
+
+impl Filter {
+    /// Records that are missing or unreadable may have been about anything.
+    pub fn accepts(&self, change: &Change) -> bool {
+        change.is_unknown()
+            || ((self.topic.as_ref()).is_none_or(|it| change.is_about_topic(it))
+                && self.broker.is_none_or(|it| change.is_about_broker(it))
+                && (self.kinds.is_empty() || self.kinds.iter().any(|it| it == change.kind())))
+    }
+}

@@ -1,0 +1,5 @@
+//! Differences, events and their undoing.
+
+mod diff;
+mod events;
+mod undo_retention;

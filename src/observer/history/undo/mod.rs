@@ -1,0 +1,362 @@
+//! The remedies that take changes back. Nothing here runs them.
+
+mod interim;
+mod last_acl;
+mod net;
+mod not_undone;
+mod order;
+mod risk;
+mod step;
+
+use std::collections::{BTreeMap, HashMap};
+
+use kraftd_core::controller::RECORDS_PER_OPERATION_MAX;
+use kraftd_core::controller::configs::own;
+use kraftd_core::controller::configs::releases::is_settable;
+use kraftd_core::image::{Acl, ConfigResource, Image, QuotaEntity, configs};
+use kraftd_core::types::features::ELR_VERSION;
+use kraftd_core::types::{NodeId, Uuid, quote};
+use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
+use kraftd_diagnosis::remedies::{Action, Bootstrap, Remedy, is_plain};
+
+use self::not_undone::NotUndone;
+pub use self::step::Step;
+use crate::observer::history::change::{Change, ConfigChange, ConfigKind, Definition, Pair};
+use crate::observer::history::feed::Event;
+
+/// What a user must know before running the commands.
+pub const PREFACE: &str = "Run this with sh. Set BOOTSTRAP to HOST:PORT of a broker and, for TLS \
+                           or SASL, COMMAND_CONFIG to a client config file.";
+
+/// An action, or why there is none.
+type Undo = Result<Action, &'static str>;
+
+/// Whether [`steps`] has something to say about a change.
+pub fn is_relevant(change: &Change) -> bool {
+    match change {
+        Change::Config(it) => it.kind != ConfigKind::WithTopic,
+        Change::Partition(it) => it.values.before.is_none(),
+        Change::Topic(..) | Change::Quota(..) | Change::Acl(..) => true,
+        Change::Scram(..) | Change::Token(..) | Change::Feature(..) => true,
+        other => other.is_unknown(),
+    }
+}
+
+/// The steps from `now`, the current metadata, to the state before the events. The events and the
+/// steps are in the order from the newest to the oldest, but the steps that can erase messages come
+/// last. `topic` is the only one that the user has asked for.
+pub fn steps<'e>(
+    now: &Image,
+    defaults: &ReportedDefaults,
+    topic: Option<&str>,
+    events: impl IntoIterator<Item = &'e Event>,
+) -> Vec<Step<'e>> {
+    let mut state = State {
+        now,
+        topics: BTreeMap::new(),
+        configs: BTreeMap::new(),
+        quotas: BTreeMap::new(),
+        acls: HashMap::new(),
+    };
+    let mut events = Vec::from_iter(events.into_iter().filter(|it| is_relevant(&it.change)));
+    let grown = |it: &'e Event| Some(&it.change.partition()?.topic);
+    events.dedup_by(|a, b| grown(a).is_some() && grown(a) == grown(b));
+    // Only a note remains of such a topic, and an earlier one of its name can return.
+    let passing = net::Passing::of(if topic.is_some() { &[] } else { &events });
+    let is_deletion = |it: &Change| matches!(it, Change::Topic(_, it) if it.before.is_some());
+    events.retain(|it| !passing.has(&it.change) || is_deletion(&it.change));
+    let at = Bootstrap::of_script(now);
+    let step = |event: &'e Event| {
+        let (mut remedies, mut notes) = (Vec::new(), Vec::new());
+        if passing.has(&event.change) {
+            let note = "Not undone: the topic was also created within the listed changes; use \
+                --topic to get the command that recreates it.";
+            notes.push(note.to_owned());
+            return Step {
+                event,
+                remedies,
+                notes,
+                is_interim: false,
+                needs_consent: false,
+                at,
+            };
+        }
+        for action in state.undo(&event.change, &mut notes) {
+            let remedy = action.map(Remedy::from);
+            match remedy.and_then(|it| it.commands(at).map(|_| it)) {
+                Ok(remedy) => remedies.push(remedy),
+                Err(why) => notes.push(format!("Cannot be restored: {why}.")),
+            }
+        }
+        Step {
+            event,
+            remedies,
+            notes,
+            is_interim: false,
+            needs_consent: false,
+            at,
+        }
+    };
+    let mut steps = net::of(events.into_iter().map(step).collect());
+    steps
+        .iter_mut()
+        .for_each(|it| risk::mark(now, defaults, it));
+    steps = interim::add(now, defaults, steps);
+    if let Some(topic) = topic {
+        confine(&mut steps, topic);
+    }
+    last_acl::mark(now.acls(), &mut steps);
+    order::sort(now, &mut steps);
+    steps
+}
+
+/// Removes the commands for ACLs that also match other topics than `topic`.
+fn confine(steps: &mut [Step<'_>], topic: &str) {
+    const LITERAL: i8 = 3;
+    let is_wider = |acl: &Acl| acl.pattern_type != LITERAL || acl.resource_name != topic;
+    for step in steps {
+        if let Change::Acl(_, acls) = &step.event.change
+            && acls.iter().any(is_wider)
+        {
+            step.remedies.clear();
+            step.notes = vec![
+                "Not undone: the ACL matches other topics too; use --type acl without --topic."
+                    .to_owned(),
+            ];
+        }
+    }
+}
+
+/// The newest deletion of a topic among events (the newest first), and its last definition.
+pub fn deletion<'e>(
+    name: &str,
+    events: impl IntoIterator<Item = &'e Event>,
+) -> Option<(&'e Event, &'e Definition)> {
+    events.into_iter().find_map(|event| match &event.change {
+        Change::Topic(topic, it) if topic == name => Some((event, it.before.as_ref()?)),
+        _ => None,
+    })
+}
+
+/// What the steps so far have learned about a topic.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Topic {
+    /// With its former id.
+    Restored(Uuid),
+    /// Older changes belong to an earlier topic of this name.
+    Other,
+}
+
+/// The metadata after the commands so far.
+struct State<'a, 'e> {
+    now: &'a Image,
+    topics: BTreeMap<&'e str, Topic>,
+    configs: BTreeMap<(ConfigResource, &'e str), Option<String>>,
+    quotas: BTreeMap<(&'e QuotaEntity, &'e str), Option<String>>,
+    acls: HashMap<&'e Acl, bool>,
+}
+
+impl<'e> State<'_, 'e> {
+    fn undo(&mut self, change: &'e Change, notes: &mut Vec<String>) -> Vec<Undo> {
+        let outcome = match change {
+            Change::Topic(name, it) => self.topic(name, it.before.as_ref(), notes),
+            Change::Config(it) if it.kind == ConfigKind::Plain => self.config(it),
+            Change::Quota(entity, key, values) => {
+                let now = self.now.quotas().get(entity).and_then(|it| it.get(key));
+                let value = self.quotas.entry((entity, key));
+                let value = value.or_insert_with(|| now.map(f64::to_string));
+                restore(value, values.map(f64::to_string), |old| {
+                    Action::SetQuota(entity.clone(), key.clone(), old)
+                })
+            }
+            Change::Acl(_, acls) => self.acl(acls),
+            _ => Ok(vec![Err(match change {
+                Change::Partition(_) => "Kafka cannot remove partitions",
+                Change::Feature(..) => "see whether kafka-features.sh allows a downgrade",
+                _ if change.is_unknown() => "kraftd does not know this kind of change",
+                _ => "the value is a secret",
+            })]),
+        };
+        outcome.unwrap_or_else(|reason| {
+            notes.push(format!("Not undone: {reason}."));
+            Vec::new()
+        })
+    }
+
+    fn topic(
+        &mut self,
+        name: &'e str,
+        before: Option<&'e Definition>,
+        notes: &mut Vec<String>,
+    ) -> Result<Vec<Undo>, NotUndone> {
+        let known = self.topics.insert(name, Topic::Other);
+        let Some(definition) = before else {
+            return Err(NotUndone::WouldDeleteTopic);
+        };
+        if known.is_some() || self.now.topic_by_name(name).is_some() {
+            return Err(NotUndone::NameReused);
+        }
+        let (obstacle, needed) = (self.why_not_assigned(definition), definition.replicas);
+        let brokers = self.now.brokers().values();
+        let mut usable = brokers.filter(|it| it.has_uncordoned_dir());
+        let total = usable.clone().count();
+        if total < needed {
+            return Err(NotUndone::TooFewBrokers {
+                needed,
+                usable: total,
+            });
+        }
+        if !usable.any(|it| it.is_active()) {
+            return Err(NotUndone::NoActiveBroker);
+        }
+        if 1 + definition.configs.len() + definition.partitions > RECORDS_PER_OPERATION_MAX {
+            return Err(NotUndone::TooManyRecords);
+        }
+        self.topics.insert(name, Topic::Restored(definition.id));
+        for (key, value) in &definition.configs {
+            let key = (ConfigResource::topic(name), &**key);
+            self.configs.insert(key, Some(value.clone()));
+        }
+        notes.push("The topic will be empty: its messages do not come back.".to_owned());
+        if definition.was_moving {
+            notes.push(
+                "The topic was being reassigned: it gets its original replicas, perhaps in another \
+                 order."
+                    .to_owned(),
+            );
+        }
+        notes.extend(obstacle.map(|why| format!("The assignment is not restored: {why}.")));
+        let configs = self.settable(definition, notes).into_iter();
+        // Further commands set the values that `--config` cannot.
+        let (configs, others): (Vec<_>, Vec<_>) = configs.partition(|it| is_plain(&it.1));
+        let mut actions = vec![Ok(Action::CreateTopic {
+            name: name.to_owned(),
+            partitions: definition.partitions,
+            replicas: definition.replicas,
+            assignment: definition.assignment.clone().filter(|_| obstacle.is_none()),
+            configs,
+        })];
+        let set = |(key, value)| Ok(Action::SetConfig(ConfigResource::topic(name), key, value));
+        actions.extend(others.into_iter().map(set));
+        Ok(actions)
+    }
+
+    /// The settings that the new topic can get. Each other one gets a note.
+    fn settable(&self, definition: &Definition, notes: &mut Vec<String>) -> Vec<(String, String)> {
+        let configs = definition.configs.iter().cloned();
+        let (settable, refused): (Vec<_>, Vec<_>) =
+            configs.partition(|(key, value)| is_settable(self.now, configs::TOPIC, key, value));
+        notes.extend(refused.iter().map(|(key, value)| {
+            format!("Not restored: only Kafka 3 allows {key}={}.", quote(value))
+        }));
+        let unknown = definition.unknown_keys.iter();
+        notes.extend(
+            unknown.map(|key| format!("Not restored: the config {} is unknown.", quote(key))),
+        );
+        settable
+    }
+
+    /// Kafka refuses a list of replicas with an unregistered broker, or without an active one.
+    fn why_not_assigned(&self, definition: &Definition) -> Option<&'static str> {
+        let Some(assignment) = &definition.assignment else {
+            return Some(
+                "the list of replicas is too long for a command, or the partitions have different \
+                 replication factors",
+            );
+        };
+        let broker = |id: &str| self.now.broker(NodeId(id.parse().ok()?));
+        let is_valid = |list: &str| {
+            let mut brokers = list.split(':').map(broker);
+            brokers
+                .clone()
+                .all(|it| it.is_some_and(|it| it.has_uncordoned_dir()))
+                && brokers.any(|it| it.is_some_and(|it| it.is_active()))
+        };
+        let why = "some of its brokers are unregistered, cordoned or down";
+        (!assignment.split(',').all(is_valid)).then_some(why)
+    }
+
+    fn config(&mut self, change: &'e ConfigChange) -> Result<Vec<Undo>, NotUndone> {
+        let (resource, key, values) = (&change.resource, &*change.key, &change.values);
+        let present = match self.topics.get(&*resource.name) {
+            Some(Topic::Restored(id)) => Some(*id),
+            Some(Topic::Other) => None,
+            None => self.now.topic_by_name(&resource.name).map(|it| it.id()),
+        };
+        if resource.kind == configs::TOPIC && (present.is_none() || present != change.topic_id) {
+            return Err(NotUndone::TopicDeleted);
+        }
+        if key == kraftd_core::keys::SICK_BROKERS {
+            return Err(NotUndone::KeptByController);
+        }
+        if key == "min.insync.replicas" {
+            self.check_min_isr(resource, values.before.is_none())?;
+        }
+        let old = values.before.as_deref();
+        if old.is_some_and(|old| !is_settable(self.now, resource.kind, key, old)) {
+            return Err(NotUndone::OldValueRejected);
+        }
+        let target = match *resource == ConfigResource::all_brokers() {
+            true => own::place(self.now, key),
+            false => resource.clone(),
+        };
+        let now = self.now.config(resource).and_then(|it| it.get(key));
+        let value = self.configs.entry((resource.clone(), key));
+        let value = value.or_insert_with(|| now.map(str::to_owned));
+        restore(value, values.map(String::clone), |old| match old {
+            Some(old) => Action::SetConfig(target, key.to_owned(), old),
+            None => Action::DeleteConfigs(target, vec![key.to_owned()]),
+        })
+    }
+
+    /// A change of this key clears the eligible leader replicas (ELR), which may be the only ones
+    /// with all messages.
+    fn check_min_isr(&self, resource: &ConfigResource, removes: bool) -> Result<(), NotUndone> {
+        if self.now.features().level(ELR_VERSION) == 0 {
+            return Ok(());
+        }
+        if removes && *resource == ConfigResource::all_brokers() {
+            return Err(NotUndone::RequiredByElr);
+        }
+
+        let has_elr = (self.now.topics_unordered())
+            .filter(|topic| resource.kind != configs::TOPIC || topic.name() == resource.name)
+            .flat_map(|topic| topic.partitions())
+            .any(|(_, partition)| !partition.elr().is_empty());
+        if has_elr {
+            return Err(NotUndone::WouldClearElr);
+        }
+        Ok(())
+    }
+
+    fn acl(&mut self, Pair { before, after }: &'e Pair<Acl>) -> Result<Vec<Undo>, NotUndone> {
+        let mut actions = Vec::new();
+        for (acl, adds) in [(after, false), (before, true)] {
+            let Some(acl) = acl else { continue };
+            let existed = self.acls.insert(acl, adds);
+            if existed.unwrap_or_else(|| self.now.acls().contains(acl)) == adds {
+                return Err(NotUndone::AclChanged { exists: adds });
+            }
+            let action = if adds {
+                Action::AddAcl
+            } else {
+                Action::RemoveAcl
+            };
+            actions.push(Ok(action(acl.clone())));
+        }
+        Ok(actions)
+    }
+}
+
+/// Sets `value` back, unless a later change has replaced it.
+fn restore(
+    value: &mut Option<String>,
+    [before, after]: [Option<String>; 2],
+    action: impl FnOnce(Option<String>) -> Action,
+) -> Result<Vec<Undo>, NotUndone> {
+    if *value != after {
+        return Err(NotUndone::ValueChanged { now: value.clone() });
+    }
+    value.clone_from(&before);
+    Ok(vec![Ok(action(before))])
+}

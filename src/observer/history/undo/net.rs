@@ -1,0 +1,120 @@
+//! Leaves out the values on the way: a retention of one second deletes messages, however soon the
+//! next command raises it again.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+use kraftd_core::image::{Acl, ConfigResource, QuotaEntity};
+use kraftd_core::types::Uuid;
+use kraftd_diagnosis::remedies::{Action, is_plain};
+
+use super::step::Step;
+use crate::observer::history::change::Change;
+use crate::observer::history::feed::Event;
+
+/// What has one value at a time.
+#[derive(PartialEq, Eq, Hash)]
+enum Entry<'e> {
+    Config(i8, &'e str, &'e str, Option<Uuid>),
+    Quota(&'e QuotaEntity, &'e str),
+    Acl(&'e Acl),
+}
+
+/// The entry of a change, with its values before and after.
+fn entry(change: &Change) -> Option<(Entry<'_>, [Option<String>; 2])> {
+    Some(match change {
+        Change::Config(it) => (
+            Entry::Config(it.resource.kind, &it.resource.name, &it.key, it.topic_id),
+            it.values.map(String::clone),
+        ),
+        Change::Quota(entity, key, it) => (Entry::Quota(entity, key), it.map(f64::to_string)),
+        Change::Acl(_, it) if it.both().is_none() => {
+            (Entry::Acl(it.iter().next()?), it.map(|_| String::new()))
+        }
+        _ => return None,
+    })
+}
+
+fn topic_id(change: &Change) -> Option<Uuid> {
+    match change {
+        Change::Topic(_, it) => it.iter().next().map(|it| it.id),
+        Change::Config(it) => it.topic_id,
+        other => other.partition().map(|it| it.topic_id),
+    }
+}
+
+/// The topics that came and went.
+pub(super) struct Passing(HashSet<Uuid>);
+
+impl Passing {
+    pub(super) fn of(events: &[&Event]) -> Self {
+        let (mut seen, mut passing) = (HashSet::new(), HashSet::new());
+        for event in events {
+            if let Change::Topic(_, it) = &event.change {
+                passing.extend(it.iter().map(|it| it.id).filter(|id| !seen.insert(*id)));
+            }
+        }
+        Self(passing)
+    }
+
+    pub(super) fn has(&self, change: &Change) -> bool {
+        topic_id(change).is_some_and(|id| self.0.contains(&id))
+    }
+}
+
+/// Of the steps for one entry, the oldest remains, unless it sets the present value.
+pub(super) fn of(steps: Vec<Step<'_>>) -> Vec<Step<'_>> {
+    let (mut ends, mut is_kept) = (HashMap::new(), vec![true; steps.len()]);
+    for (at, step) in steps
+        .iter()
+        .enumerate()
+        .filter(|it| !it.1.remedies.is_empty())
+    {
+        if let Some((entry, [before, after])) = entry(&step.event.change) {
+            let (present, last) = ends.entry(entry).or_insert((after, at));
+            is_kept[std::mem::replace(last, at)] = false;
+            is_kept[at] = before != *present;
+        }
+    }
+    let kept = steps.into_iter().zip(is_kept).filter(|it| it.1);
+    let mut steps = Vec::from_iter(kept.map(|it| it.0));
+    create_with_old_values(&mut steps);
+    steps
+}
+
+/// A topic that the script creates gets its oldest values at once.
+fn create_with_old_values(steps: &mut Vec<Step<'_>>) {
+    let (mut creations, mut is_kept) = (BTreeMap::new(), vec![true; steps.len()]);
+    for at in 0..steps.len() {
+        let (topic, key, value) = match steps[at].remedies.first().map(|it| &it.action) {
+            Some(Action::CreateTopic { name, .. }) => {
+                creations.insert(ConfigResource::topic(name), at);
+                continue;
+            }
+            Some(Action::SetConfig(topic, key, value)) => (topic, key.clone(), Some(value.clone())),
+            Some(Action::DeleteConfigs(topic, keys)) => (topic, keys.concat(), None),
+            _ => continue,
+        };
+        let Some(&creation) = creations.get(topic) else {
+            continue;
+        };
+        // `--config` cannot set every value.
+        is_kept[at] = value.as_deref().is_some_and(|it| !is_plain(it));
+        steps[creation]
+            .remedies
+            .retain_mut(|remedy| match &mut remedy.action {
+                Action::CreateTopic { configs, .. } => {
+                    configs.retain(|it| it.0 != key);
+                    configs.extend(
+                        value
+                            .clone()
+                            .filter(|it| is_plain(it))
+                            .map(|it| (key.clone(), it)),
+                    );
+                    true
+                }
+                other => !matches!(other, Action::SetConfig(_, own, _) if *own == key),
+            });
+    }
+    let mut is_kept = is_kept.into_iter();
+    steps.retain(|_| is_kept.next() == Some(true));
+}

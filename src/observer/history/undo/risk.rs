@@ -1,0 +1,199 @@
+//! The settings whose old value can cost messages, or that Kafka's tool cannot set now.
+
+use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
+use kraftd_core::controller::configs::own::APART;
+use kraftd_core::controller::partitions::election::UNCLEAN;
+use kraftd_core::controller::partitions::stop::is_true;
+use kraftd_core::image::{ConfigResource, Image, configs};
+use kraftd_core::keys::{COMPARE_MS, PROTECTIONS, TRUSTED_DISKS};
+use kraftd_core::types::NodeId;
+use kraftd_diagnosis::remedies::inheritance::{ConfigEdit, ReportedDefaults};
+use kraftd_diagnosis::remedies::{Action, LOWER_MIN_ISR_COST, MayLose};
+
+use super::step::Step;
+use crate::observer::history::change::Change;
+
+const UNREPORTED: &str = "A broker's default for this config is unknown. kraftd reads it with \
+    --bootstrap-server, from a running broker that has applied its dynamic configs.";
+
+/// Adds the note, and turns the command into a comment or removes it.
+pub(super) fn mark(now: &Image, defaults: &ReportedDefaults, step: &mut Step<'_>) {
+    let (Change::Config(change), [remedy]) = (&step.event.change, &mut step.remedies[..]) else {
+        return;
+    };
+    if let Action::SetConfig(_, key, value) = &remedy.action
+        && let Some(effect) = lost_protection(key, value)
+    {
+        remedy.may_lose = MayLose::Messages;
+        let note =
+            format!("Undoing this change {effect}. To accept that, uncomment the command below.");
+        step.notes.push(note);
+    }
+    if let Action::SetConfig(target, ..) | Action::DeleteConfigs(target, _) = &remedy.action
+        && *target == *APART
+    {
+        let note = "Set CONTROLLERS to HOST:PORT of a controller; for TLS or SASL, set \
+                    CONTROLLER_CONFIG to a client config file. The active controller must be \
+                    kraftd.";
+        return step.notes.push(note.to_owned());
+    }
+    let (resource, old) = (&change.resource, change.values.before.as_deref());
+    let present = now.config(resource).and_then(|it| it.get(&change.key));
+    let key = match resource.kind {
+        // A topic that the script creates is empty.
+        configs::TOPIC if now.topic_by_name(&resource.name).is_some() => &*change.key,
+        configs::BROKER => &*change.key,
+        _ => return,
+    };
+    // The tool sends the request to that broker, and waits for it.
+    if let (configs::BROKER, Ok(id)) = (resource.kind, resource.name.parse())
+        && !now.broker(NodeId(id)).is_some_and(|it| it.is_active())
+    {
+        step.remedies.clear();
+        return step.notes.push(format!(
+            "Not undone: node {id} is not a running broker, so kafka-configs.sh needs \
+             --bootstrap-controller."
+        ));
+    }
+
+    let edit = ConfigEdit {
+        resource,
+        key,
+        value: old,
+    };
+    if lowers_min_isr(now, edit, present) {
+        let note = format!("Undoing this change can lower {MIN_ISR}. {LOWER_MIN_ISR_COST}");
+        step.notes.push(note);
+    }
+
+    let effect = defaults.effect_of(now, edit);
+    let risk = if key == UNCLEAN && enables_unclean_elections(now, edit, present) {
+        "lose acknowledged messages in an unclean election"
+    } else if effect.may_erase() {
+        if effect.lacks_report() {
+            step.notes.push(UNREPORTED.to_owned());
+        }
+        "delete messages"
+    } else {
+        return;
+    };
+
+    remedy.may_lose = MayLose::Messages;
+    let unless = old.map_or(", depending on the brokers' default", |_| "");
+    step.notes.push(format!(
+        "Undoing this change can {risk}{unless}. To accept that, uncomment the command below."
+    ));
+}
+
+/// What this value of one of kraftd's configs does, if it turns a protection of messages off.
+fn lost_protection(key: &str, value: &str) -> Option<&'static str> {
+    match key {
+        TRUSTED_DISKS => {
+            Some("lets a broker with an empty disk become leader, which erases the other replicas")
+        }
+        PROTECTIONS if !is_true(value) => Some("turns the protections off"),
+        COMPARE_MS if value.trim() == "0" => {
+            Some("lets the controller elect leaders without comparing the replicas' logs")
+        }
+        _ => None,
+    }
+}
+
+/// The cluster-wide value that applies while the edited resource has none.
+fn cluster_default<'a>(now: &'a Image, edit: ConfigEdit<'_>) -> Option<&'a str> {
+    let cluster = ConfigResource::all_brokers();
+    if *edit.resource == cluster {
+        return None;
+    }
+    now.config(&cluster)?.get(edit.key)
+}
+
+fn enables_unclean_elections(now: &Image, edit: ConfigEdit<'_>, present: Option<&str>) -> bool {
+    // Below the cluster's default lies the controllers' file, which kraftd has not read here.
+    let inherits_unclean =
+        edit.resource.kind != configs::TOPIC || cluster_default(now, edit).is_none_or(is_true);
+    !present.is_some_and(is_true) && edit.value.map_or(inherits_unclean, is_true)
+}
+
+/// Without a dynamic default, the brokers' static configs can have any value.
+fn lowers_min_isr(now: &Image, edit: ConfigEdit<'_>, present: Option<&str>) -> bool {
+    if edit.key != MIN_ISR {
+        return false;
+    }
+
+    let minimum = |value: Option<&str>| {
+        let text = value.or_else(|| cluster_default(now, edit))?;
+        text.trim().parse::<u32>().ok()
+    };
+    minimum(edit.value).unwrap_or(1) < minimum(present).unwrap_or(u32::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use kraftd_diagnosis::remedies::retention::may_erase;
+
+    use super::*;
+
+    #[test]
+    fn only_a_value_that_ends_a_protection_needs_consent() {
+        for (key, value, ends_one) in [
+            (PROTECTIONS, "false", true),
+            (PROTECTIONS, "true", false),
+            (COMPARE_MS, "0", true),
+            (COMPARE_MS, "60000", false),
+        ] {
+            assert_eq!(
+                lost_protection(key, value).is_some(),
+                ends_one,
+                "{key}={value}"
+            );
+        }
+    }
+
+    #[test]
+    fn old_value_is_risky_unless_it_is_known_to_keep_as_much() {
+        // The key, its present and its old value, and whether the old one is risky.
+        for (key, present, old, is_risky) in [
+            ("retention.ms", "1000", "2000", false),
+            ("retention.ms", "2000", "1000", true),
+            ("retention.ms", "-1", "1000", true),
+            ("retention.ms", "1000", "", true),
+            ("retention.bytes", "", "1000", true),
+            ("retention.bytes", "", "-1", false),
+            ("cleanup.policy", "compact", "", true),
+            ("cleanup.policy", "delete", "compact", true),
+            ("cleanup.policy", "compact, delete", "compact", false),
+            ("cleanup.policy", "compact,delete", "", false),
+            ("remote.storage.enable", "true", "", true),
+            ("remote.storage.enable", "false", "true", false),
+            ("log.cleaner.delete.retention.ms", "2000", "1000", true),
+            ("min.compaction.lag.ms", "1000", "2000", false),
+            ("max.compaction.lag.ms", "2000", "1000", true),
+            ("segment.ms", "2000", "1000", false),
+        ] {
+            let [now, then] = [present, old].map(|it| Some(it).filter(|it| !it.is_empty()));
+            assert_eq!(
+                may_erase(key, now, then),
+                is_risky,
+                "{key}: {present} to {old}"
+            );
+        }
+    }
+
+    #[test]
+    fn unclean_elections_are_a_risk_unless_they_are_enabled_already() {
+        let enables = |present, value| {
+            let edit = ConfigEdit {
+                resource: &ConfigResource::topic("a"),
+                key: UNCLEAN,
+                value,
+            };
+            enables_unclean_elections(&Image::empty(), edit, Some(present))
+        };
+
+        assert!(enables("false", Some("true")));
+        assert!(enables("false", None));
+        assert!(!enables("true", None));
+        assert!(!enables("true", Some("false")));
+    }
+}

@@ -1,0 +1,49 @@
+//! One part of the script.
+
+use kraftd_diagnosis::remedies::inheritance::ConfigEdit;
+use kraftd_diagnosis::remedies::{Bootstrap, MayLose, Remedy};
+
+use crate::observer::history::change::Change;
+use crate::observer::history::feed::Event;
+
+/// How to take one change back.
+#[derive(Clone, Debug)]
+pub struct Step<'e> {
+    pub event: &'e Event,
+    /// None if the change cannot or need not be undone.
+    pub remedies: Vec<Remedy>,
+    /// What the commands do not restore, in sentences of one line.
+    pub notes: Vec<String>,
+    /// The step does not undo the change. It only ends a short retention, until the operator has
+    /// decided about a later step that does.
+    pub is_interim: bool,
+    /// The commands can change the rights of other users.
+    pub(super) needs_consent: bool,
+    pub(super) at: Bootstrap<'static>,
+}
+
+impl Step<'_> {
+    /// The change of a config that the step takes back with a command.
+    pub(super) fn config_edit(&self) -> Option<ConfigEdit<'_>> {
+        let (Change::Config(change), [_]) = (&self.event.change, &self.remedies[..]) else {
+            return None;
+        };
+        Some(ConfigEdit {
+            resource: &change.resource,
+            key: &change.key,
+            value: change.values.before.as_deref(),
+        })
+    }
+
+    /// For a POSIX shell with the variable `BOOTSTRAP`. One that can do harm is a comment.
+    pub fn commands(&self) -> Vec<String> {
+        let of_remedies = self.remedies.iter().flat_map(|remedy| {
+            let commands = remedy.commands(self.at).into_iter().flatten();
+            commands.map(|it| match remedy.may_lose {
+                MayLose::Nothing if !self.needs_consent => it.to_string(),
+                _ => format!("# {it}").replace('\n', "\n# "),
+            })
+        });
+        of_remedies.collect()
+    }
+}

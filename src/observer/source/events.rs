@@ -1,0 +1,197 @@
+//! The events of all the log that a source has, across its snapshots.
+
+use std::ops::ControlFlow;
+use std::path::Path;
+
+use kraftd_common::{Failure, FailureKind};
+use kraftd_core::image::Image;
+use kraftd_core::image::replayer::{Admission, BadRecord, OnFault, Replayer, Visitor};
+use kraftd_core::records::batch::Batch;
+use kraftd_core::records::{DecodeError, Record, VersionedRecord};
+use kraftd_core::types::Offset;
+use kraftd_shell::storage::named::NamedPath;
+use kraftd_shell::storage::reader::{Replay, Target, read_ahead};
+
+use super::past::{self, At, Past, Start};
+use crate::observer::history::burst::{Burst, is_old_bulk};
+use crate::observer::history::feed::{Event, Feed, is_needed};
+
+/// The part of a log to read. The default is everything.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Span<'a> {
+    /// The first and the last event, inclusive.
+    pub since: Option<At>,
+    pub until: Option<At>,
+    /// Where the source ends, if not with its files.
+    pub end: Option<Offset>,
+    /// Skips the records of other topics, which is much faster.
+    pub topic: Option<&'a str>,
+}
+
+impl Span<'_> {
+    /// The first offset of `batch` with wanted events, if it may have any.
+    fn first_in(&self, batch: &Batch) -> Option<Offset> {
+        let time = batch.max_timestamp();
+        match (self.since.map(|it| it.0), self.until.map(|it| it.0)) {
+            (_, Some(Target::Time(until))) if time > until => None,
+            (_, Some(Target::Offset(until))) if batch.base_offset() > until => None,
+            (Some(Target::Time(since)), _) if time < since => None,
+            (Some(Target::Offset(since)), _) => Some(since),
+            _ => Some(Offset::ZERO),
+        }
+    }
+}
+
+/// What is known after all events.
+#[derive(Debug)]
+pub struct History {
+    /// `None` for a source without records.
+    pub start: Option<Start>,
+    /// The state at the end of the source; with [`Span::topic`], only what is about that topic.
+    pub end: Past,
+}
+
+/// Gets the events of each batch of the log, even if there are none, and can end the reading.
+pub type Sink<'s> = &'s mut dyn FnMut(Vec<Event>) -> ControlFlow<()>;
+
+/// Reads the files at `path` with one image in memory. Secrets are masked. `progress` gets the
+/// bytes to read and those read.
+///
+/// # Errors
+/// As [`past::load`].
+pub fn read<'a>(
+    path: impl Into<NamedPath<'a>>,
+    span: Span<'_>,
+    sink: Sink<'_>,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<History, Failure> {
+    let since = span.since.map_or(Target::Offset(Offset::ZERO), |it| it.0);
+    let (target, mut start) = (span.end.map_or(Target::Newest, Target::Offset), None);
+    let end = past::load_with(path.into(), since, target, |replay| {
+        start = Start::of(replay);
+        follow(replay, span, sink, progress)
+    })?;
+    Ok(History { start, end })
+}
+
+/// The events of the files at `path` below `end`, for the recent changes of a node. Large changes
+/// of partitions that are old get no events; the result is the last offset of those.
+///
+/// # Errors
+/// As [`past::load`].
+pub fn read_recent(path: &Path, end: Offset, sink: Sink<'_>) -> Result<Option<Offset>, Failure> {
+    let mut skipped = None;
+    let (since, target) = (Target::Offset(Offset::ZERO), Target::Offset(end.prev()));
+
+    past::load_with(path.into(), since, target, |replay| {
+        let mut feed = feed_after_checkpoint(replay, None, &mut |_, _| ())?;
+        while let Some(batch) = replay.batch()? {
+            let mut events = Vec::new();
+            if is_old_bulk(&batch, end) {
+                skipped = Some(batch.last_offset());
+                let burst = Burst::of_whole(&batch);
+                feed.apply_burst(&[batch], burst, None, &mut events);
+            } else {
+                feed.apply(&batch, &mut events);
+            }
+            if sink(events).is_break() {
+                break;
+            }
+        }
+        Ok(feed.image().clone())
+    })?;
+    Ok(skipped)
+}
+
+fn feed_after_checkpoint(
+    replay: &mut Replay<'_>,
+    topic: Option<&str>,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<Feed, Failure> {
+    let first = replay.checkpoint().map_or(Offset::ZERO, |id| id.offset);
+    let describe = |bad: BadRecord| {
+        format!(
+            "the checkpoint that ends at offset {first}: {}.",
+            bad.without_offset()
+        )
+    };
+    let image = load_checkpoint(replay, topic, describe, progress)?;
+    Ok(Feed::new(image, first, first, false))
+}
+
+fn follow(
+    replay: &mut Replay<'_>,
+    span: Span<'_>,
+    sink: Sink<'_>,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<Image, Failure> {
+    let mut feed = feed_after_checkpoint(replay, span.topic, progress)?;
+    while let Some(batch) = replay.batch()? {
+        let (total, done) = replay.progress();
+        progress(total, done);
+        let mut events = Vec::new();
+        feed.from = span.first_in(&batch).unwrap_or(Offset(i64::MAX));
+        feed.apply_of(span.topic, &batch, &mut events);
+        if let Some(At(Target::Offset(until))) = span.until {
+            events.retain(|it| it.offset <= until);
+        }
+        if sink(events).is_break() {
+            break;
+        }
+    }
+    Ok(feed.image().clone())
+}
+
+/// The image before the log of `replay`; with `topic`, only what [`is_needed`] for that.
+pub(super) fn load_checkpoint(
+    replay: &mut Replay<'_>,
+    topic: Option<&str>,
+    describe: impl Fn(BadRecord) -> String,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<Image, Failure> {
+    let end = replay.checkpoint().map_or(Offset::ZERO, |id| id.offset);
+    let mut replayer = Replayer::new(Image::empty(), end, OnFault::SkipLevels);
+    let (total_bytes, _) = replay.progress();
+    let decode = |decoded: &mut Decoded| {
+        decoded.records.clear();
+        let batch = replay.checkpoint_batch()?;
+        if let Some(batch) = batch.as_ref().filter(|batch| !batch.is_control()) {
+            decoded
+                .records
+                .extend(batch.numbered_records().map(|(_, raw)| raw?.decode()));
+        }
+        (_, decoded.done_bytes) = replay.progress();
+        Ok(batch.is_some())
+    };
+    read_ahead(decode, |decoded| {
+        progress(total_bytes, decoded.done_bytes);
+        let replayed = replayer.in_runs(
+            &decoded.records,
+            |read| Some((&read.as_ref().ok()?.record, end.prev())),
+            |replayer, read| {
+                let record = read.as_ref().map(|versioned| &versioned.record);
+                replayer.visit(record, end.prev(), &mut OfTopic(topic))
+            },
+        );
+        replayed.map_err(|bad| FailureKind::Unreadable.with(describe(bad)))
+    })?;
+    Ok(replayer.into_image())
+}
+
+/// The records of a batch, with the bytes that were read up to them.
+#[derive(Default)]
+struct Decoded {
+    records: Vec<Result<VersionedRecord, DecodeError>>,
+    done_bytes: u64,
+}
+
+struct OfTopic<'a>(Option<&'a str>);
+
+impl Visitor for OfTopic<'_> {
+    fn before(&mut self, image: &Image, record: &Record, _: Offset) -> Admission {
+        match is_needed(self.0, image, record) {
+            true => Admission::Replay,
+            false => Admission::Ignore,
+        }
+    }
+}

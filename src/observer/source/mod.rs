@@ -1,0 +1,49 @@
+//! Reads images and events from files, from a backup or from a running node.
+//!
+//! [`super::tree`] shows the images, and [`super::history`] explains the events.
+//!
+//! **From files**
+//!
+//! | job | file | function |
+//! |---|---|---|
+//! | read a directory, a backup or a cluster's copy alike | `origin.rs` | `load` |
+//! | replay up to an offset or a time | `past.rs` | `load` |
+//! | read the events of the whole log | `events.rs` | `read` |
+//! | find since when brokers and partitions have their state | `timeline.rs` | `read` |
+//! | compare the logged decisions with kraftd's | `rehearsal.rs` | `read` |
+//!
+//! **From a running node**
+//!
+//! | job | file | function |
+//! |---|---|---|
+//! | share the newest image with other threads | `live.rs` | `publish` |
+//! | read the log while the node deletes or replaces it | `follower.rs` | `read` |
+//! | keep the newest events in memory | `recent.rs` | `push` |
+//! | count for the charts | `series.rs` | `catch_up` |
+//! | get a value that another task renews | `refreshed.rs` | `get` |
+//! | put off work on the old log until a request needs it | `on_demand.rs` | `defer` |
+//! | put off a search during a large change | `activity.rs` | `allows_search` |
+//!
+//! **From both**
+//!
+//! | job | file | function |
+//! |---|---|---|
+//! | hand all that was found to the diagnosis | `observation.rs` | `subject` |
+//! | select the recent changes that `status` shows | `client_changes.rs` | `select` |
+
+pub mod activity;
+pub mod client_changes;
+pub mod events;
+pub mod follower;
+pub mod live;
+pub mod observation;
+pub mod on_demand;
+pub mod origin;
+pub mod past;
+pub mod recent;
+pub mod refreshed;
+pub mod rehearsal;
+pub mod series;
+#[cfg(test)]
+mod tests;
+pub mod timeline;

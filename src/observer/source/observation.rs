@@ -1,0 +1,279 @@
+//! All that one look at a cluster has found. The collector of a command and the reader of a running
+//! node both return it, and each answer starts from it.
+
+use std::sync::Arc;
+
+use kraftd_common::{Failure, FailureKind};
+use kraftd_core::image::Image;
+use kraftd_core::node::Status;
+use kraftd_core::types::Timestamp;
+use kraftd_core::types::format::age_ms;
+use kraftd_core::types::silence::STOP_EVIDENCE_MS;
+use kraftd_diagnosis::checks::agreement::with_authorizer;
+use kraftd_diagnosis::checks::quorum;
+use kraftd_diagnosis::facts::source::{SourceKind, files_end};
+use kraftd_diagnosis::{
+    ClusterFacts, Counts, Defaults, Scope, Severity, Subject, Timeline, access, health, stop,
+};
+use serde_json::{Value, json};
+
+use crate::observer::tree::{Leaf, Provenance};
+
+/// The committed metadata at one offset.
+#[derive(Clone)]
+pub struct Metadata {
+    pub image: Image,
+    /// Only with the log, its offset is that of the cluster.
+    pub provenance: Provenance,
+    /// For a command, empty until [`Observation::count`].
+    pub counts: Arc<Counts>,
+    /// Empty for an earlier state, and until the log is read.
+    pub timeline: Arc<Timeline>,
+}
+
+impl Metadata {
+    /// Without a log.
+    pub fn of(image: Image) -> Self {
+        Self {
+            image,
+            provenance: Provenance::NONE,
+            counts: Arc::default(),
+            timeline: Arc::default(),
+        }
+    }
+}
+
+/// Why an observation may differ from the cluster. A text is a sentence.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Doubt {
+    NotReady(String),
+    NoMetadata,
+    /// A directory or a backup, with the time of its end.
+    Files(String),
+    /// An observer follows the files of a node.
+    Mirror,
+    LacksRecords,
+    /// A newer Kafka release has written a level or a record.
+    TooNew,
+    /// The broker that has answered may be behind the quorum.
+    OldView(String),
+    HiddenTopics,
+    HiddenAcls,
+    NoReport(String),
+    /// A node has not applied all that the leader has committed.
+    Behind,
+}
+
+impl Doubt {
+    /// Whether the image may lack something that the cluster's metadata has.
+    const fn is_of_content(&self) -> bool {
+        match self {
+            Self::NoMetadata | Self::LacksRecords | Self::TooNew => true,
+            Self::OldView(_) | Self::HiddenTopics => true,
+            Self::NotReady(_) | Self::Files(_) | Self::Mirror => false,
+            Self::HiddenAcls | Self::NoReport(_) | Self::Behind => false,
+        }
+    }
+
+    /// Why no one can tell which nodes run now. `can-stop` judges hidden topics for each node.
+    fn against_stop(&self) -> Option<&str> {
+        Some(match self {
+            Self::NotReady(text) | Self::OldView(text) | Self::NoReport(text) => text,
+            Self::NoMetadata => "The metadata is unknown.",
+            Self::Files(_) => {
+                "A log directory shows neither the state of the quorum nor later changes; use \
+                 --bootstrap-controller."
+            }
+            Self::Mirror => {
+                "A log directory does not show which nodes are running: run `kraftd can-stop` \
+                 against the cluster."
+            }
+            Self::LacksRecords => {
+                "Metadata records are missing, or unknown to this release of kraftd."
+            }
+            Self::Behind => "This node has not applied the newest records yet.",
+            Self::TooNew | Self::HiddenTopics | Self::HiddenAcls => return None,
+        })
+    }
+
+    /// Why the ACLs may not be those of the cluster.
+    fn against_acls(&self) -> Option<&str> {
+        match self {
+            Self::NotReady(text) => Some(text),
+            Self::NoMetadata | Self::LacksRecords => {
+                Some("metadata records are missing from the source")
+            }
+            Self::HiddenAcls => Some("the brokers do not list the ACLs"),
+            Self::Files(_) | Self::Mirror | Self::TooNew | Self::OldView(_) => None,
+            Self::HiddenTopics | Self::NoReport(_) | Self::Behind => None,
+        }
+    }
+}
+
+pub struct Observation {
+    pub metadata: Metadata,
+    pub cluster: ClusterFacts,
+    pub cluster_id: Option<String>,
+    /// `min.insync.replicas` of the brokers' files, if it does not follow from `cluster`.
+    pub stated_min_isr: Option<usize>,
+    /// The node that has looked; `None` for a command.
+    pub status: Option<Arc<Status>>,
+    pub now: Timestamp,
+}
+
+impl Observation {
+    pub const fn image(&self) -> &Image {
+        &self.metadata.image
+    }
+
+    /// `None` without the log.
+    pub fn position(&self) -> Option<Provenance> {
+        match self.cluster.source.kind {
+            SourceKind::Log | SourceKind::Files { .. } => Some(self.metadata.provenance),
+            SourceKind::Brokers(_) | SourceKind::Nothing => None,
+        }
+    }
+
+    pub fn min_isr(&self) -> Option<usize> {
+        self.stated_min_isr
+            .or_else(|| self.cluster.min_isr(self.image()))
+    }
+
+    /// Reads all partitions, which only [`Self::subject`] needs.
+    pub fn count(&mut self) {
+        let defaults = Defaults::new(self.image(), self.min_isr());
+        Arc::make_mut(&mut self.metadata.counts).update(&self.metadata.image, defaults);
+    }
+
+    pub fn why_not_ready(&self) -> Option<String> {
+        let applied = self.metadata.provenance.applied();
+        health::why_not_ready(self.status.as_ref()?, applied, self.now)
+    }
+
+    /// The gravest first.
+    pub fn doubts(&self) -> Vec<Doubt> {
+        let (source, status) = (&self.cluster.source, self.status.as_deref());
+        let mut all = Vec::from_iter(self.why_not_ready().map(Doubt::NotReady));
+        match &source.kind {
+            SourceKind::Log => {}
+            SourceKind::Nothing => all.push(Doubt::NoMetadata),
+            SourceKind::Files { end, .. } => {
+                let end = files_end(*end, self.now);
+                all.push(Doubt::Files(format!("{end}; later changes are unknown.")));
+            }
+            SourceKind::Brokers(view) => {
+                all.extend(view.why_old().map(|lack| Doubt::OldView(lack.text)));
+                all.extend(
+                    view.why_any_hidden(self.image())
+                        .map(|_| Doubt::HiddenTopics),
+                );
+                all.extend((!view.knows_acls).then_some(Doubt::HiddenAcls));
+            }
+        }
+        let lacks_records = source.lacks_records || status.is_some_and(Status::lacks_content);
+        all.extend(lacks_records.then_some(Doubt::LacksRecords));
+        let is_too_new = source.unknown_level.is_some()
+            || status.is_some_and(|own| own.incomplete.is_some())
+            || (source.obstacle.as_ref()).is_some_and(|why| why.kind == FailureKind::TooNew);
+        all.extend(is_too_new.then_some(Doubt::TooNew));
+        all.extend(status.map_or_else(|| self.without_report(), |own| self.of_node(own)));
+        all
+    }
+
+    fn without_report(&self) -> Option<Doubt> {
+        self.cluster.quorum.leader.is_none().then(|| {
+            let mut findings = quorum::findings(&self.cluster, self.now).into_iter();
+            let unknown = findings.find(|found| found.severity == Severity::Unknown);
+            let silence = || "The quorum leader did not list the voters and observers.".to_owned();
+            Doubt::NoReport(unknown.map_or_else(silence, |found| found.text))
+        })
+    }
+
+    fn of_node(&self, status: &Status) -> Option<Doubt> {
+        let end = self.position().map(|end| end.offset);
+        let is_late = end.is_some() && age_ms(status.report_time(), self.now) > STOP_EVIDENCE_MS;
+        if status.source.is_some() {
+            Some(Doubt::Mirror)
+        } else if self.cluster.quorum.leader.is_none() || is_late {
+            let text = "This node has no current report from the quorum leader.";
+            Some(Doubt::NoReport(text.to_owned()))
+        } else {
+            // A no-op record is often under way.
+            (status.high_watermark > Some(end?.next().next())).then_some(Doubt::Behind)
+        }
+    }
+
+    /// Whether the image has all metadata of its source, and this release has understood it.
+    pub fn is_complete(&self) -> bool {
+        !self.doubts().iter().any(Doubt::is_of_content)
+    }
+
+    /// Why the image may be older than the cluster's metadata, for an answer that still stands.
+    pub fn staleness(&self) -> Option<String> {
+        self.doubts().into_iter().find_map(|doubt| match doubt {
+            Doubt::Files(text) | Doubt::OldView(text) => Some(text),
+            _ => None,
+        })
+    }
+
+    pub fn why_no_stop(&self) -> Option<String> {
+        let doubts = self.doubts();
+        doubts
+            .iter()
+            .find_map(Doubt::against_stop)
+            .map(str::to_owned)
+    }
+
+    /// The whole cluster, with lists of a limited length.
+    pub fn subject(&self) -> Subject<'_> {
+        Subject {
+            counts: &self.metadata.counts,
+            timeline: &self.metadata.timeline,
+            facts: &self.cluster,
+            now: self.now,
+            as_of: match self.cluster.source.kind {
+                SourceKind::Files { end, .. } => end.time,
+                SourceKind::Log | SourceKind::Brokers(_) | SourceKind::Nothing => self.now,
+            },
+            scope: Scope::Cluster,
+            lists_all: false,
+        }
+    }
+
+    /// The keys of the status document that describe the source.
+    pub fn source_keys(&self) -> Value {
+        json!({
+            "clusterId": self.cluster_id,
+            "complete": self.is_complete(),
+            "provenance": self.position().map(|end| Leaf::Provenance(end).json(false)),
+        })
+    }
+
+    /// # Errors
+    /// A sentence if a node or the rack does not exist.
+    pub fn can_stop(&self, mut question: stop::Question<'_>) -> Result<stop::Answer, Failure> {
+        question.min_isr = question.min_isr.or(self.stated_min_isr);
+        question.answer(stop::Evidence {
+            image: self.image(),
+            offset: self.metadata.provenance.offset,
+            facts: &self.cluster,
+            doubt: self.why_no_stop().as_deref(),
+        })
+    }
+
+    pub fn access(&self, question: &access::Question<'_>) -> access::Answer {
+        let doubts = self.doubts();
+        let mut answer = question.answer(access::Evidence {
+            acls: self.image().acls(),
+            added: &|id| self.metadata.timeline.acl_added(id),
+            now: self.now,
+            doubt: doubts.iter().rev().find_map(Doubt::against_acls),
+        });
+        answer.doubt_denial(question, &with_authorizer(&self.cluster, false));
+        let assumption = self
+            .staleness()
+            .map(|why| format!("Assumed: the ACLs are current. {why}"));
+        answer.assumptions.extend(assumption);
+        answer
+    }
+}

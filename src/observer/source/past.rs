@@ -1,0 +1,602 @@
+//! The image at an offset or time: what a checkpoint and the log after it lead to.
+
+use std::path::Path;
+
+use jiff::civil;
+use jiff::tz::TimeZone;
+use kraftd_common::{Failure, FailureKind};
+use kraftd_core::image::Image;
+use kraftd_core::image::replayer::{OnFault, Replayer};
+use kraftd_core::types::format::{UNITS, clock, number};
+use kraftd_core::types::{Offset, Timestamp};
+use kraftd_diagnosis::Timeline;
+use kraftd_shell::storage::formats::commit_file::{self, COMMIT_FILE};
+use kraftd_shell::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use kraftd_shell::storage::formats::quorum_state::QUORUM_STATE_FILE;
+use kraftd_shell::storage::listing::{Location, checkpoint_name};
+use kraftd_shell::storage::named::NamedPath;
+pub use kraftd_shell::storage::reader::Target;
+use kraftd_shell::storage::reader::{
+    DamageKind, Reach, Replay, Role, Source, SourceKind, Step, read_ahead,
+};
+use kraftd_shell::storage::recovery::recorded_loss::RecordedLoss;
+
+use crate::observer::history::client_events::{ChangeLog, WINDOW_MS};
+use crate::observer::history::scanner::ChangeScanner;
+use crate::observer::tree::{Provenance, iso_time};
+
+/// Where to stop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct At(pub Target);
+
+impl At {
+    /// After everything.
+    pub const NEWEST: Self = Self(Target::Newest);
+}
+
+/// Numbers from here on are milliseconds since 1970 (this one is in 2001). No log has so many
+/// records.
+const FIRST_MS: i64 = 1_000_000_000_000;
+
+/// The year 10000.
+const END_MS: i64 = 253_402_300_800_000;
+const DAY_MS: i64 = 86_400_000;
+
+/// Why a text is no point in time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ParseAtError {
+    #[error("offsets begin at 0")]
+    Negative,
+    #[error("too large for an offset or a time")]
+    TooLarge,
+    #[error(
+        "neither an offset nor a time such as 2026-01-31T12:00:00Z, 2026-01-31 or 12:00, nor an \
+         age such as 90s, 5m, 1h or 2d"
+    )]
+    UnknownFormat,
+}
+
+/// Parses a point in time: an offset (also `1,510`), milliseconds since 1970, an ISO-8601 time or
+/// date (UTC without a zone), a time within the last day (`21:55`), or an age (`90s`, `2d`).
+pub fn parse_at(text: &str) -> Result<At, ParseAtError> {
+    parse(text, Timestamp(jiff::Timestamp::now().as_millisecond()))
+}
+
+/// [`parse_at`] for the point after which changes are wanted; -1 precedes the log.
+pub fn parse_after(text: &str) -> Result<At, ParseAtError> {
+    match text {
+        "-1" => Ok(At(Target::Offset(Offset(-1)))),
+        _ => parse_at(text),
+    }
+}
+
+fn parse(text: &str, now: Timestamp) -> Result<At, ParseAtError> {
+    let digits = text.replace(',', "").parse::<i64>().ok();
+    if let Some(value) = digits.filter(|it| !text.contains(',') || number(it) == text) {
+        return match value {
+            ..0 => Err(ParseAtError::Negative),
+            END_MS.. => Err(ParseAtError::TooLarge),
+            FIRST_MS.. => Ok(At(Target::Time(Timestamp(value)))),
+            _ => Ok(At(Target::Offset(Offset(value)))),
+        };
+    }
+    let time = parse_age(text).map(|ms| now.0.saturating_sub(ms).max(0));
+    match time.or_else(|| parse_time(text.trim_end_matches(" UTC"), now)) {
+        Some(ms) => Ok(At(Target::Time(Timestamp(ms)))),
+        None => Err(ParseAtError::UnknownFormat),
+    }
+}
+
+/// In milliseconds.
+fn parse_age(text: &str) -> Option<i64> {
+    let text = text.strip_prefix('-').unwrap_or(text);
+    let (count, unit) = text.split_at(text.find(|it: char| !it.is_ascii_digit())?);
+    let unit = if unit == "m" {
+        "min"
+    } else {
+        unit.trim_start()
+    };
+    let (ms, _) = UNITS.iter().find(|(_, name)| *name == unit)?;
+    count.parse::<i64>().ok()?.checked_mul(ms.cast_signed())
+}
+
+fn parse_time(text: &str, now: Timestamp) -> Option<i64> {
+    if let Ok(time) = text.parse::<jiff::Timestamp>() {
+        return Some(time.as_millisecond());
+    }
+    let utc = |text: &str| {
+        let local: civil::DateTime = text.parse().ok()?;
+        let zoned = local.to_zoned(TimeZone::UTC).ok()?;
+        Some(zoned.timestamp().as_millisecond())
+    };
+    utc(text).or_else(|| {
+        let of_day = utc(&format!("1970-01-01T{text}"));
+        let of_day = of_day.filter(|_| text.contains(':') && !text.contains(['+', '-']))?;
+        Some(now.0 - (now.0 - of_day).rem_euclid(DAY_MS))
+    })
+}
+
+/// Where the history of a source begins: its log has every record from here on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Start {
+    pub offset: Offset,
+    /// Of that record, or of the one before it.
+    pub time: Timestamp,
+}
+
+impl Start {
+    /// Of the files at `path`; `None` if they have no records or cannot be read.
+    pub fn read<'a>(path: impl Into<NamedPath<'a>>) -> Option<Self> {
+        Self::of(&Source::open(path).ok()?.replay(Target::Newest).ok()?)
+    }
+
+    pub(super) fn of(replay: &Replay<'_>) -> Option<Self> {
+        replay.oldest().map(|(offset, time)| Self { offset, time })
+    }
+
+    /// Whether `point` is earlier.
+    pub fn follows(self, At(point): At) -> bool {
+        match point {
+            Target::Newest => false,
+            Target::Offset(offset) => offset < self.offset,
+            Target::Time(time) => time < self.time,
+        }
+    }
+
+    /// The oldest state.
+    pub fn state(self) -> At {
+        At(Target::Offset(self.offset.prev().max(Offset::ZERO)))
+    }
+
+    /// "History starts at 21:40:02 UTC (offset 0)."
+    pub fn sentence(self, now: Timestamp) -> String {
+        let (time, offset) = (clock(self.time, now), number(self.offset));
+        format!("History starts at {time} (offset {offset}).")
+    }
+}
+
+/// The last offset at or before `time` in the files at `path`.
+pub fn offset_at(path: &Path, time: Timestamp) -> Option<Offset> {
+    let source = Source::open(path).ok()?;
+    let replay = source.replay(Target::Time(time)).ok()?;
+    Some(replay.last_offset())
+}
+
+/// An image and what is known about it.
+#[derive(Debug)]
+pub struct Past {
+    /// The image without an open metadata transaction.
+    pub image: Image,
+    /// Its offset, epoch and time.
+    pub provenance: Provenance,
+    /// Warnings for the user, one sentence each.
+    pub notes: Vec<String>,
+    /// The cluster id of the log directory.
+    pub cluster: Option<String>,
+    /// The requested state has more records than could be read.
+    pub lacks_records: bool,
+    /// A feature level that this release does not know, as a clause.
+    pub unknown_level: Option<String>,
+    /// Ends at the image. Empty unless it was requested, and the log reaches that offset.
+    pub timeline: Timeline,
+    /// Ends at the image. Empty unless the timeline was requested.
+    pub changes: ChangeLog,
+}
+
+impl Past {
+    fn add_recorded_loss(&mut self, source: &Source, target: Target) {
+        if target != Target::Newest || !is_directory(source) {
+            return;
+        }
+        match RecordedLoss::read(&source.dir, self.provenance.offset >= Offset::ZERO) {
+            Ok(None) => {}
+            Ok(Some(loss)) => {
+                self.lacks_records |= loss.lacks_records;
+                self.notes.push(loss.what);
+            }
+            Err(error) => self.notes.push(error.to_string()),
+        }
+    }
+}
+
+/// Replays the files at `path` up to `at`. `progress` gets the bytes to read and those read.
+///
+/// # Errors
+/// One sentence: there are no files, they do not reach that far, or they cannot be read.
+pub fn load<'a>(
+    path: impl Into<NamedPath<'a>>,
+    At(target): At,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<Past, Failure> {
+    load_past_levels(path.into(), At(target), progress)?.known()
+}
+
+impl Past {
+    /// For a command that copies or changes the metadata, or shows all of it.
+    ///
+    /// # Errors
+    /// A newer Kafka release has written the metadata.
+    pub fn known(self) -> Result<Self, Failure> {
+        match &self.unknown_level {
+            Some(level) => Err(FailureKind::TooNew.with(format!(
+                "The metadata is newer than this release of kraftd: {level}. Upgrade kraftd"
+            ))),
+            None => Ok(self),
+        }
+    }
+}
+
+/// [`load`] for a diagnosis, which continues past an unknown feature level.
+pub(super) fn load_past_levels(
+    path: NamedPath<'_>,
+    At(target): At,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<Past, Failure> {
+    load_diagnosed(path, Target::Newest.into(), target, |replay| {
+        replay_all(path.name, replay, progress, |_, _| ())
+    })
+}
+
+/// [`load_past_levels`] with [`Past::changes`], from the same replay.
+pub(super) fn load_with_changes(
+    path: NamedPath<'_>,
+    At(target): At,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<Past, Failure> {
+    /// A quiet cluster writes 7,200 records between its hourly snapshots. Replaying this many adds
+    /// a few percent to the time for a million partitions.
+    const EXTRA_RECORDS_MAX: i64 = 15_000;
+
+    let reach = Reach::Last {
+        ms: WINDOW_MS,
+        extra_records: EXTRA_RECORDS_MAX,
+    };
+    let mut changes = ChangeLog::default();
+    let mut load = |reach| {
+        load_diagnosed(path, reach, target, |replay| {
+            let mut scanner = ChangeScanner::of(replay);
+            let scan = |image: &Image, step: &Step| scanner.scan(image, step);
+            let replayer = replay_all(path.name, replay, progress, scan)?;
+            changes = scanner.finish(replayer.image());
+            Ok(replayer)
+        })
+    };
+
+    // A bad record before the newest snapshot must not cost the verdict.
+    let past = load(reach).or_else(|_| load(Target::Newest.into()))?;
+    Ok(Past { changes, ..past })
+}
+
+/// [`load_with`] that also sets [`Past::unknown_level`].
+fn load_diagnosed(
+    path: NamedPath<'_>,
+    reach: Reach,
+    target: Target,
+    read: impl FnOnce(&mut Replay<'_>) -> Result<Replayer, Failure>,
+) -> Result<Past, Failure> {
+    let mut unknown_level = None;
+    let past = load_with(path, reach, target, |replay| {
+        let replayer = read(replay)?;
+        unknown_level = replayer
+            .incomplete()
+            .and_then(|skipped| skipped.reasons.last().cloned());
+        Ok(replayer.into_image())
+    })?;
+    Ok(Past {
+        unknown_level,
+        ..past
+    })
+}
+
+/// [`load`] with the image that `read` builds; see [`Source::replay_since`].
+pub(super) fn load_with(
+    path: NamedPath<'_>,
+    reach: impl Into<Reach>,
+    target: Target,
+    read: impl FnOnce(&mut Replay<'_>) -> Result<Image, Failure>,
+) -> Result<Past, Failure> {
+    let location = Location::of(path.path);
+    // Read before the log is opened, because a running process can commit more meanwhile.
+    let mark = commit_file::read(&location.partition.join(COMMIT_FILE));
+    let mark = mark.ok().flatten().map(|mark| mark.commit.offset);
+    let source = Source::open(path)?;
+    let mut replay = source.replay_since(reach, target)?;
+    let image = read(&mut replay)?;
+    let mut provenance = Provenance {
+        offset: replay.last_offset(),
+        committed: committed(&source, mark),
+        ..Provenance::NONE
+    };
+    if let Some((epoch, time)) = replay.newest() {
+        (provenance.epoch, provenance.time) = (epoch, time);
+    }
+    // If the user requested an offset and gets it, no records are missing.
+    let is_open_end = !matches!(target, Target::Offset(_));
+    let mut lacks_records = is_open_end && !source.unusable.is_empty();
+    let ignored = replay.skipped().iter().chain(&source.unusable);
+    let mut notes: Vec<String> = ignored
+        .map(|fault| format!("ignored: {}", fault.sentence))
+        .collect();
+    if let Some(damage) = replay.damage() {
+        let is_torn = damage.kind == DamageKind::TornTail;
+        if replay.newest().is_none() && (!is_directory(&source) || !is_torn) {
+            return Err(
+                FailureKind::Unreadable.with(format!("nothing can be read: {}.", damage.sentence))
+            );
+        }
+        lacks_records |= is_open_end && !is_torn;
+        notes.push(match is_torn {
+            true => format!("{}.", damage.sentence),
+            false => format!("later records are missing: {}.", damage.sentence),
+        });
+    }
+    if let Some(known) = provenance.committed
+        && target == Target::Newest
+        && known > provenance.offset
+    {
+        lacks_records = true;
+        notes.push(format!(
+            "records are missing: the log was committed up to offset {known}, but can be read only \
+             up to offset {}",
+            provenance.offset
+        ));
+    }
+    if let Some(fault) = source.of_another_topic() {
+        lacks_records = true;
+        notes.push(fault.sentence);
+    }
+    if let Some(note) = without_log(&source, provenance) {
+        lacks_records |= is_open_end && took_part(&source);
+        notes.push(note);
+    }
+    let omitted = "tagged fields that a newer Kafka release wrote are omitted: upgrade kraftd";
+    notes.extend(image.has_omitted_fields().then(|| omitted.to_owned()));
+    notes.extend(open_transaction(&image, provenance));
+    notes.extend(uncommitted(&source, target, provenance));
+    let mut past = Past {
+        image: image.settled().clone(),
+        provenance,
+        notes,
+        cluster: cluster_id(&location),
+        lacks_records,
+        timeline: Timeline::default(),
+        changes: ChangeLog::default(),
+        unknown_level: None,
+    };
+    past.add_recorded_loss(&source, target);
+    Ok(past)
+}
+
+fn cluster_id(location: &Location) -> Option<String> {
+    let path = location.root.as_ref()?.join(META_PROPERTIES_FILE);
+    MetaProperties::read(&path).ok()??.cluster_id
+}
+
+/// Decoded records, with the bytes that were read up to them.
+#[derive(Default)]
+struct Decoded {
+    steps: Vec<Step>,
+    done_bytes: u64,
+}
+
+/// `inspect` gets each record, except for most new partitions, with the image before it.
+fn replay_all(
+    name: &Path,
+    replay: &mut Replay<'_>,
+    progress: &mut dyn FnMut(u64, u64),
+    mut inspect: impl FnMut(&Image, &Step),
+) -> Result<Replayer, Failure> {
+    /// Few enough for the processor's cache, and enough for rare handovers between the threads.
+    const STEPS_MAX: usize = 1_024;
+
+    let begin = replay.checkpoint().map_or_else(String::new, |id| {
+        format!(" (the replay started with {})", checkpoint_name(id))
+    });
+    let (mut replayer, (total_bytes, _)) =
+        (Replayer::empty(OnFault::SkipLevels), replay.progress());
+    let decode = |decoded: &mut Decoded| -> Result<bool, Failure> {
+        decoded.steps.clear();
+        replay.fill(&mut decoded.steps, STEPS_MAX)?;
+        (_, decoded.done_bytes) = replay.progress();
+        Ok(decoded.steps.len() == STEPS_MAX)
+    };
+    read_ahead(decode, |decoded| {
+        let replayed = replayer.in_runs(
+            &decoded.steps,
+            |step| Some((&step.record.record, step.offset)),
+            |replayer, step| {
+                inspect(replayer.image(), step);
+                replayer.record(&step.record.record, step.offset)
+            },
+        );
+        replayed.map_err(|bad| {
+            FailureKind::Unreadable.with(format!(
+                "{}: {bad}{begin}; `kraftd fsck` shows which file is damaged.",
+                name.display()
+            ))
+        })?;
+        progress(total_bytes, decoded.done_bytes);
+        Ok(())
+    })?;
+    Ok(replayer)
+}
+
+const fn is_directory(source: &Source) -> bool {
+    matches!(
+        source.kind,
+        SourceKind::LogDirectory | SourceKind::PartitionDirectory
+    )
+}
+
+/// Whether the node of this directory ever was in a quorum.
+fn took_part(source: &Source) -> bool {
+    let mut files = [QUORUM_STATE_FILE, COMMIT_FILE].into_iter();
+    files.any(|name| source.dir.join(name).exists())
+}
+
+/// The note about a directory without segments or without records.
+fn without_log(source: &Source, provenance: Provenance) -> Option<String> {
+    if !is_directory(source) {
+        return None;
+    }
+    let path = source.path.display();
+    let is_new = provenance.offset < Offset::ZERO;
+    if !source.segments.is_empty() {
+        return is_new.then(|| format!("the log in {path} has no records"));
+    }
+    Some(if took_part(source) {
+        format!(
+            "{path} has no segment (*.log), although this node took part in a quorum: the records \
+             after the newest checkpoint are missing"
+        )
+    } else if !is_new {
+        format!("{path} has no segment (*.log): this is the state of its newest checkpoint")
+    } else if source.files().next().is_some() {
+        format!(
+            "{path} has no log yet, only the bootstrap checkpoint that `format` wrote: pass the \
+             path of that file to see it"
+        )
+    } else {
+        format!("{path} has neither a segment (*.log) nor a checkpoint")
+    })
+}
+
+fn open_transaction(image: &Image, provenance: Provenance) -> Option<String> {
+    let begin = image.open_transaction()?;
+    let name = image.open_transaction_name();
+    let name = name.map_or_else(String::new, |name| format!(" ({name})"));
+    Some(format!(
+        "offset {} is inside the metadata transaction{name} that began at offset {begin}: this is \
+         the state before it",
+        provenance.offset
+    ))
+}
+
+/// The note about records at the end that may not be committed.
+fn uncommitted(source: &Source, target: Target, provenance: Provenance) -> Option<String> {
+    let Provenance {
+        offset, committed, ..
+    } = provenance;
+    if target != Target::Newest
+        || !is_directory(source)
+        || offset < Offset::ZERO
+        || committed.is_some_and(|known| known >= offset)
+    {
+        return None;
+    }
+    let known = match committed {
+        Some(known) => format!("the log is known to be committed up to offset {known}"),
+        None => "the log directory does not show how far the log is committed".to_owned(),
+    };
+    let time = iso_time(provenance.time);
+    Some(format!(
+        "{known}; the last records, up to offset {offset} ({time}), may not be committed yet"
+    ))
+}
+
+/// The last offset that is known to be committed, from checkpoints, which have only committed
+/// records, and from `kraftd-commit`.
+fn committed(source: &Source, mark: Option<Offset>) -> Option<Offset> {
+    let checkpoints = source.checkpoints.iter();
+    let ends = checkpoints.filter_map(|file| match file.role {
+        Role::Checkpoint { id } => Some(id.offset),
+        Role::Segment { .. } => None,
+    });
+    let end = ends.chain(mark).max()?;
+    (end > Offset::ZERO).then(|| end.prev())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FIXTURE: &str = "fixtures/4.4.0/lived/dynamic-stopped/__cluster_metadata-0";
+    const LOG: &str = "00000000000000000000.log";
+
+    /// Whether a changed copy of the log lacks records at `at`, and the last offset of the image.
+    fn lacking(change: impl FnOnce(&mut Vec<u8>), at: &str) -> (bool, i64) {
+        let dir = tempfile::tempdir().unwrap();
+        let from = Path::new(env!("CARGO_MANIFEST_DIR")).join(FIXTURE);
+        let mut bytes = std::fs::read(from.join(LOG)).unwrap();
+        change(&mut bytes);
+        std::fs::write(dir.path().join(LOG), bytes).unwrap();
+        let at = match at {
+            "" => At::NEWEST,
+            at => parse_at(at).unwrap(),
+        };
+        let past = load(dir.path(), at, &mut |_, _| ()).unwrap();
+        (past.lacks_records, past.provenance.offset.0)
+    }
+
+    #[test]
+    fn records_are_missing_after_damage_but_not_after_torn_tail() {
+        let cut = |bytes: &mut Vec<u8>| {
+            bytes.pop();
+        };
+        let rot = |bytes: &mut Vec<u8>| bytes[250] ^= 1;
+        assert_eq!(lacking(|_| (), ""), (false, 325));
+        assert!(!lacking(cut, "").0);
+        assert_eq!(lacking(rot, ""), (true, 2));
+        assert_eq!(lacking(rot, "1795972657171"), (true, 2));
+        assert_eq!(lacking(rot, "2"), (false, 2));
+    }
+
+    #[test]
+    fn records_are_missing_below_commit_mark() {
+        let dir = tempfile::tempdir().unwrap();
+        let from = Path::new(env!("CARGO_MANIFEST_DIR")).join(FIXTURE);
+        std::fs::copy(from.join(LOG), dir.path().join(LOG)).unwrap();
+        for (offset, lacks) in [(326, false), (327, true)] {
+            let mark = commit_file::CommitMark {
+                sequence: 1,
+                cluster_id: "x".to_owned(),
+                commit: kraftd_core::types::OffsetAndEpoch {
+                    offset: Offset(offset),
+                    epoch: kraftd_core::types::Epoch(9),
+                },
+            };
+            commit_file::CommitFile::open(&dir.path().join(COMMIT_FILE), mark).unwrap();
+            let past = load(dir.path(), At::NEWEST, &mut |_, _| ()).unwrap();
+            assert_eq!(past.lacks_records, lacks, "{offset}");
+            let is_noted = past.notes.iter().any(|note| note.contains("are missing"));
+            assert_eq!(is_noted, lacks, "{:?}", past.notes);
+        }
+    }
+
+    #[test]
+    fn offsets_and_times_are_parsed() {
+        let offset = |number| Ok(At(Target::Offset(Offset(number))));
+        let time = |ms| Ok(At(Target::Time(Timestamp(ms))));
+        assert_eq!(parse_at("0"), offset(0));
+        assert_eq!(parse_at("999999999999"), offset(999_999_999_999));
+        assert_eq!(parse_at("1769860800000"), time(1_769_860_800_000));
+        for text in [
+            "2026-01-31T12:00:00Z",
+            "2026-01-31T13:00:00+01:00",
+            "2026-01-31T12:00:00",
+            "2026-01-31 12:00",
+        ] {
+            assert_eq!(parse_at(text), time(1_769_860_800_000), "{text}");
+        }
+        assert_eq!(parse_at("2026-01-31"), time(1_769_817_600_000));
+        assert_eq!(parse_at("1,510"), offset(1_510));
+        let noon = 1_769_860_800_000;
+        for (text, seconds) in [
+            ("90s", 90),
+            ("5m", 300),
+            ("-5m", 300),
+            ("5 min", 300),
+            ("1h", 3_600),
+            ("2d", 172_800),
+            ("11:59:30 UTC", 30),
+            ("13:00", 23 * 3_600),
+        ] {
+            let parsed = parse(text, Timestamp(noon));
+            assert_eq!(parsed, time(noon - seconds * 1_000), "{text}");
+        }
+        let huge = "999999999999999d";
+        for bad in ["", "-1", "x", "12.5", "2026-13-01", "1,5", "h", "1y", huge] {
+            assert!(parse_at(bad).is_err(), "{bad}");
+        }
+    }
+}

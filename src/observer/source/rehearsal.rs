@@ -1,0 +1,223 @@
+//! A [`Rehearsal`] of the log in files, and its report as text and JSON.
+
+use std::path::Path;
+
+use kraftd_common::{Failure, FailureKind};
+use kraftd_core::controller::Settings;
+use kraftd_core::controller::rehearsal::{Counts, Difference, Rehearsal, Report};
+use kraftd_core::image::Image;
+use kraftd_core::image::replayer::BadRecord;
+use kraftd_core::records::VersionedRecord;
+use kraftd_core::types::format::{age_ms, count, duration, examples, list, number};
+use kraftd_core::types::time::iso_time;
+use kraftd_core::types::{Offset, OneLine};
+use kraftd_shell::storage::listing::{self, Location};
+use kraftd_shell::storage::named::NamedPath;
+use serde_json::{Value, json};
+
+use super::events;
+use super::past::{self, Past, Target};
+
+/// The rules log what they decide, as if it happened.
+pub fn silently<T>(work: impl FnOnce() -> T) -> T {
+    tracing::subscriber::with_default(tracing::subscriber::NoSubscriber::new(), work)
+}
+
+/// Rehearses all the log at `path`, up to `end`, inclusive. The result can go on from there.
+///
+/// # Errors
+/// As [`past::load`].
+pub fn read<'a>(
+    path: impl Into<NamedPath<'a>>,
+    end: Option<Offset>,
+    settings: &Settings,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<(Rehearsal, Past), Failure> {
+    let path = path.into();
+    let mut rehearsal = None;
+    let (since, target) = (
+        Target::Offset(Offset::ZERO),
+        end.map_or(Target::Newest, Target::Offset),
+    );
+    let mut first = Offset::ZERO;
+    let mut past = past::load_with(path, since, target, |replay| {
+        first = replay.checkpoint().map_or(Offset::ZERO, |id| id.offset);
+        let describe = |bad: BadRecord| format!("{}.", bad.without_offset());
+        let image = events::load_checkpoint(replay, None, describe, progress)?;
+        let rehearsal = rehearsal.insert(silently(|| Rehearsal::new(image, settings.clone())));
+        while let Some(batch) = replay.batch()? {
+            let (total, done) = replay.progress();
+            progress(total, done);
+            let applied = silently(|| rehearsal.apply(&batch));
+            applied.map_err(|why| FailureKind::Unreadable.with(format!("{why}.")))?;
+        }
+        Ok(Image::empty())
+    })?;
+    if oldest_start(path.path).is_some_and(|it| it < first) {
+        past.lacks_records = true;
+        (past.notes).push(format!(
+            "the log before offset {first} cannot be read: see `kraftd fsck`"
+        ));
+    }
+    Ok((rehearsal.expect("the files were read"), past))
+}
+
+/// Where a replay begins if no file is damaged.
+fn oldest_start(path: &Path) -> Option<Offset> {
+    let files = listing::list(&Location::of(path).partition).ok()?;
+    let first = *files.logs.first()?;
+    let mut ends = files.checkpoints.iter().map(|it| it.offset);
+    (first == Offset::ZERO)
+        .then_some(first)
+        .or_else(|| ends.find(|it| *it >= first))
+}
+
+fn record(it: &VersionedRecord) -> Value {
+    json!({"type": it.record.name(), "version": it.version, "data": it.record.json(it.version)})
+}
+
+/// The keys of `--json`.
+pub fn json(report: &Report) -> Value {
+    let differences = report.differences.iter().map(|it| {
+        json!({
+            "offset": it.offset.0,
+            "cause": it.cause,
+            "partition": it.partition,
+            "log": it.log.as_ref().map(record),
+            "kraftd": it.own.as_ref().ok().and_then(Option::as_ref).map(record),
+            "refusal": it.own.as_ref().err(),
+            "known": it.known,
+        })
+    });
+    let counts = report.counts;
+    json!({
+        "equal": counts.equal,
+        "different": counts.different,
+        "known": counts.known,
+        "notCompared": counts.decisions_not_compared,
+        "decisions": counts.decisions,
+        "kinds": Value::from_iter(report.kinds()),
+        "partial": report.is_partial(),
+        "from": report.times.map(|it| iso_time(it.0)),
+        "until": report.times.map(|it| iso_time(it.1)),
+        "partitionChanges": counts.changes,
+        "uncleanElections": counts.unclean,
+        "unexplained": Value::from_iter(report.unexplained.iter().map(|it| it.0)),
+        "reasons": report.not_compared,
+        "differences": Value::from_iter(differences),
+    })
+}
+
+/// Three lines: where, and both versions.
+pub fn lines(it: &Difference) -> [String; 3] {
+    let show = |found: &Option<VersionedRecord>| match found {
+        Some(it) => format!("{} {}", it.record.name(), it.record.json(it.version)),
+        None => "no record".to_owned(),
+    };
+    let own = it
+        .own
+        .as_ref()
+        .map_or_else(|why| format!("rejects the request with {why}"), show);
+    let partition = it
+        .partition
+        .as_ref()
+        .map(|name| format!(", partition {name}"));
+    [
+        format!(
+            "offset {}, {}{}",
+            it.offset,
+            it.cause,
+            partition.unwrap_or_default()
+        ),
+        format!("  log:    {}", show(&it.log)),
+        format!("  kraftd: {own}"),
+    ]
+    .map(|line| OneLine(&line).to_string())
+}
+
+/// Why a rehearsal without differences is no proof. `is_complete`: all files could be read.
+pub fn doubt(report: &Report, is_complete: bool) -> Option<String> {
+    match report.counts {
+        _ if !is_complete => Some("a part of the log cannot be read".to_owned()),
+        Counts {
+            unexplained: number @ 1..,
+            ..
+        } => Some(format!(
+            "kraftd cannot tell which request caused {}, at offset {}",
+            count(number, "partition change"),
+            examples(&report.unexplained, number as usize)
+        )),
+        Counts { decisions: 0, .. } => {
+            Some("the log has no controller decision to compare".to_owned())
+        }
+        _ => None,
+    }
+}
+
+/// The period and the kinds of decisions that the result is about.
+fn coverage(report: &Report) -> impl Iterator<Item = String> {
+    let period = report
+        .times
+        .map(|(first, last)| format!("{} to {}", iso_time(first), iso_time(last)));
+    let (seen, unseen): (Vec<_>, Vec<_>) = report.kinds().partition(|it| it.1 > 0);
+    let seen = seen
+        .iter()
+        .map(|(kind, total)| format!("{kind} ({})", number(total)));
+    let rows = [
+        ("Period", period.unwrap_or_default()),
+        ("Compared", list(seen)),
+        ("Not in this log", list(unseen.iter().map(|it| it.0))),
+    ];
+    let rows = rows.into_iter().filter(|it| !it.1.is_empty());
+    rows.map(|(title, text)| format!("  {title}: {text}."))
+}
+
+/// The result, what it leaves out, and the first differences without a known reason.
+pub fn text(report: &Report, doubt: Option<&str>) -> Vec<String> {
+    let counts = report.counts;
+    let span = duration(report.times.map_or(0, |(first, last)| age_ms(first, last)));
+    let scope = format!("({span}, {} compared)", count(counts.decisions, "decision"));
+    let equal = count(counts.equal, "record");
+    let mut text = Vec::from_iter(doubt.map(|why| format!("Unknown: {why}.")));
+    if doubt.is_none() && report.is_partial() && counts.different == counts.known {
+        text.push(
+            "Partial: the metadata log has no restart of a broker with partitions, so the \
+             rehearsal could not compare how kraftd handles one."
+                .to_owned(),
+        );
+    }
+    text.push(match (doubt, counts.different) {
+        (Some(_), 0) => format!("No difference in {equal} {scope}."),
+        (None, 0) => format!(
+            "kraftd would have written the same {equal} as this cluster's controllers {scope}."
+        ),
+        (_, different) => format!(
+            "kraftd would have written {} differently, and {equal} the same {scope}.",
+            count(different, "record")
+        ),
+    });
+    text.extend(coverage(report));
+    for (why, number) in &report.known {
+        text.push(format!(
+            "  {} with a known cause: {why}.",
+            count(*number, "difference")
+        ));
+    }
+    text.extend((counts.unclean > 0).then(|| {
+        let elections = count(counts.unclean, "unclean election");
+        format!(
+            "  Before {elections}, kraftd compares the replicas and may elect a more complete one."
+        )
+    }));
+    for (why, number) in &report.not_compared {
+        text.push(format!(
+            "  {} cannot be compared: {why}.",
+            count(*number, "decision")
+        ));
+    }
+    let unknown = report.differences.iter().filter(|it| it.known.is_none());
+    let left_out = counts.different - counts.known - unknown.clone().count() as u64;
+    text.extend(unknown.flat_map(lines));
+    text.extend((left_out > 0).then(|| format!("and {left_out} more")));
+    text
+}

@@ -1,0 +1,50 @@
+//! The position of an image in the log.
+
+use kraftd_core::node::Published;
+use kraftd_core::types::{Epoch, Offset, Timestamp};
+use kraftd_diagnosis::health::Applied;
+
+/// The position of an image in the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Provenance {
+    /// The last offset that the image contains (inclusive); -1 for the image of an empty log.
+    pub offset: Offset,
+    /// The epoch of that record; -1 for an empty log.
+    pub epoch: Epoch,
+    /// The append time of that record's batch; negative if unknown.
+    pub time: Timestamp,
+    /// The last offset (inclusive) that is known to be committed; `None` if unknown. Later records
+    /// may never have been committed.
+    pub committed: Option<Offset>,
+}
+
+impl Provenance {
+    pub const fn applied(self) -> Applied {
+        Applied {
+            offset: self.offset,
+            time: self.time,
+        }
+    }
+
+    /// The position of the image of an empty log.
+    pub const NONE: Self = Self {
+        offset: Offset(-1),
+        epoch: Epoch(-1),
+        time: Timestamp(-1),
+        committed: None,
+    };
+
+    /// The position of the image of a running node.
+    pub fn of(published: &Published) -> Self {
+        if published.end == Offset::ZERO {
+            return Self::NONE;
+        }
+        let offset = published.end.prev();
+        Self {
+            offset,
+            epoch: published.last_epoch,
+            time: published.last_timestamp,
+            committed: Some(offset).filter(|_| !published.is_provisional),
+        }
+    }
+}
