@@ -1,12 +1,12 @@
-//! The common part of incremental and legacy changes: the rules for a changed resource, in the
-//! order in which Kafka's controller checks them.
+//! What IncrementalAlterConfigs and AlterConfigs share: the rules for a changed resource, in the
+//! order in which the Java controller checks them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use indexmap::IndexMap;
 
 use super::dynamic::{Level, why_ignored};
-use super::{client_metrics, group, places, releases, topic};
+use super::{client_metrics, group, min_isr, places, releases, topic};
 use crate::controller::security::authorize::{Operation, Resource, denied};
 use crate::controller::topics::topic_names;
 use crate::controller::{Context, SoftState, View, bounded, bounded_items, levels};
@@ -15,31 +15,31 @@ use crate::keys::{self, Mode, split_list};
 use crate::records::{ClearElrRecord, ConfigRecord, Record, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
-/// Older releases store strings of up to 32,767 bytes in a record.
+/// Older Kafka releases can store only strings of up to 32,767 bytes in a record.
 const VALUE_LENGTH_MAX: usize = 32_767;
 
-/// The most keys of one resource. A broker may have any key, and each change checks all of them.
+/// The maximum number of configs of one resource. A broker resource accepts any config name, and
+/// each change checks all of its configs.
 const KEYS_MAX: usize = 2_000;
 
-const MIN_ISR: &str = "min.insync.replicas";
-const CORDONED: &str = "cordoned.log.dirs";
+const CORDONED_LOG_DIRS: &str = "cordoned.log.dirs";
 
 /// Resource type BROKER_LOGGER: the loggers of a node's process, which are not metadata.
 pub(super) const BROKER_LOGGER: i8 = 8;
 
-/// Type and name of a resource.
-pub(super) type Named<'a> = (i8, &'a str);
+/// The type and the name of a config resource, as a request has them.
+pub(super) type ResourceKey<'a> = (i8, &'a str);
 
-/// The changes of a request.
+/// The records and the results of a request that alters configs.
 pub(super) struct Altered<'a> {
     /// All records, with those that clear eligible leader replicas.
     pub(super) records: Vec<VersionedRecord>,
-    /// The result for each resource: first unknown types, then the others.
-    pub(super) outcomes: Vec<(Named<'a>, Result<(), ApiError>)>,
+    /// The result for each resource. Resources of an unknown type come first.
+    pub(super) outcomes: Vec<(ResourceKey<'a>, Result<(), ApiError>)>,
 }
 
-/// Calls `change` for each resource of a request, and rejects resources that the request has twice.
-/// Loggers cannot be changed here.
+/// Calls `change` for each resource of a request that the principal may alter. Rejects a resource
+/// that the request names twice, and the loggers, which are not metadata.
 ///
 /// # Errors
 /// `POLICY_VIOLATION` when the request is too large.
@@ -47,28 +47,32 @@ pub(super) fn each<'a, C: 'a>(
     view: &View<'_>,
     soft: &SoftState,
     context: &Context,
-    resources: impl ExactSizeIterator<Item = (Named<'a>, &'a [C])>,
+    resources: impl ExactSizeIterator<Item = (ResourceKey<'a>, &'a [C])>,
     change: impl Fn(&ConfigResource, &[C]) -> Result<Vec<VersionedRecord>, ApiError>,
 ) -> Result<Altered<'a>, ApiError> {
     bounded_items(resources.len())?;
-    let mut by_resource: IndexMap<Named<'a>, Option<&'a [C]>> = IndexMap::new();
+
+    // A resource that the request names twice gets `None`.
+    let mut by_resource: IndexMap<ResourceKey<'a>, Option<&'a [C]>> = IndexMap::new();
     let mut outcomes = Vec::with_capacity(resources.len());
-    for (named, altered) in resources {
+    for (resource_key, configs) in resources {
         // No resource has more keys, and more changes would not fit into one batch.
-        bounded_items(altered.len())?;
-        let is_logger = named.0 == BROKER_LOGGER;
-        if !is_supported(view.image, named) && !is_logger {
-            outcomes.push((named, Err(unknown_resource_type(named.0))));
+        bounded_items(configs.len())?;
+
+        let is_logger = resource_key.0 == BROKER_LOGGER;
+        if !is_supported(view.image, resource_key) && !is_logger {
+            outcomes.push((resource_key, Err(unknown_resource_type(resource_key.0))));
         } else {
             by_resource
-                .entry(named)
-                .and_modify(|known| *known = None)
-                .or_insert(Some(altered));
+                .entry(resource_key)
+                .and_modify(|first| *first = None)
+                .or_insert(Some(configs));
         }
     }
+
     let mut records = Vec::new();
-    for ((kind, name), altered) in by_resource {
-        let made = match altered {
+    for ((kind, name), configs) in by_resource {
+        let result = match configs {
             None => {
                 let message = "Duplicate resource.";
                 Err(ApiError::new(ErrorCode::InvalidRequest, message))
@@ -77,26 +81,34 @@ pub(super) fn each<'a, C: 'a>(
                 let message = "Unexpected resource type BROKER_LOGGER.";
                 Err(ApiError::new(ErrorCode::InvalidRequest, message))
             }
-            Some(altered) => may_alter(view, context, kind, name).and_then(|()| {
+            Some(configs) => check_permission(view, context, kind, name).and_then(|()| {
                 let name = name.to_owned();
-                let made = change(&ConfigResource { kind, name }, altered)?;
-                soft.safeguards.check_opt_out(view, &soft.brokers, &made)?;
-                Ok(made)
+                let new_records = change(&ConfigResource { kind, name }, configs)?;
+                soft.safeguards
+                    .check_opt_out(view, &soft.brokers, &new_records)?;
+                Ok(new_records)
             }),
         };
-        outcomes.push(((kind, name), made.map(|made| records.extend(made))));
+        match result {
+            Ok(new_records) => {
+                records.extend(new_records);
+                outcomes.push(((kind, name), Ok(())));
+            }
+            Err(error) => outcomes.push(((kind, name), Err(error))),
+        }
         bounded(&records)?;
     }
+
     records.extend(clear_elr(view.image, &records));
     bounded(&records)?;
     Ok(Altered { records, outcomes })
 }
 
-/// A key's new value; `None` deletes it.
+/// A config's name and its new value. The value `None` deletes the config.
 pub(super) type Change = (String, Option<String>);
 
 /// Whether the controller stores the configs of this resource.
-fn is_supported(image: &Image, (kind, name): Named<'_>) -> bool {
+fn is_supported(image: &Image, (kind, name): ResourceKey<'_>) -> bool {
     match kind {
         configs::TOPIC | configs::BROKER | configs::CLIENT_METRICS => true,
         // Kafka 3.9 has no group configs. Those that are stored already can still be deleted.
@@ -114,17 +126,24 @@ fn unknown_resource_type(kind: i8) -> ApiError {
     ApiError::new(ErrorCode::UnsupportedVersion, message)
 }
 
-/// Checks the changes of one resource. `implicit` are deletions of keys that the request does not
-/// have. A `new` topic is created by the same request and does not exist yet.
+/// Checks the changes of one resource. `implicit_deletions` are the configs that AlterConfigs
+/// deletes because the request omits them. `is_new_topic` means that the same request creates the
+/// topic, so it does not exist yet.
 pub(super) fn check(
     view: &View<'_>,
     context: &Context,
     resource: &ConfigResource,
-    new: bool,
+    is_new_topic: bool,
     changes: &[Change],
-    implicit: &[Change],
+    implicit_deletions: &[Change],
 ) -> Result<(), ApiError> {
-    let before = view.image.config(resource).filter(|_| !new);
+    let before = if is_new_topic {
+        None
+    } else {
+        view.image.config(resource)
+    };
+
+    // Check each change, and apply it to a copy of the resource's configs.
     let mut after: BTreeMap<String, String> = before
         .into_iter()
         .flat_map(|map| map.iter())
@@ -142,40 +161,48 @@ pub(super) fn check(
             }
         }
     }
-    for (key, _) in implicit {
+    for (key, _) in implicit_deletions {
         check_change(view, context, resource, key, None)?;
         after.remove(key);
     }
-    let known = before.map_or(0, ConfigMap::len);
-    if after.len() > KEYS_MAX && after.len() > known {
+
+    // A resource that already exceeds the limit can still be changed, as long as it does not grow.
+    let count_before = before.map_or(0, ConfigMap::len);
+    if after.len() > KEYS_MAX && after.len() > count_before {
         let message = format!("A resource can have at most {KEYS_MAX} configs.");
         return Err(ApiError::new(ErrorCode::PolicyViolation, message));
     }
-    // A key or value that another release stored must not block the changes of other keys.
+
+    // A config that another Kafka release has stored must not block changes of other configs. So
+    // leave it out of the validation while it is unchanged.
     after.retain(|key, value| {
         let is_unchanged = before.and_then(|map| map.get(key)) == Some(value.as_str());
-        let is_valid = keys::find_in(resource.kind, key).is_some_and(|it| it.read(value).is_ok());
+        let is_valid = keys::find_in(resource.kind, key)
+            .is_some_and(|definition| definition.read(value).is_ok());
         !is_unchanged || (is_valid && !releases::is_too_new(view.image, resource.kind, key))
     });
     check_values(view, resource, before, &after)?;
-    if !new {
+    if !is_new_topic {
         check_exists(view, resource)?;
     }
-    // A broker has checked what it forwards, and a newer one may accept more.
+
+    // A broker validates a request before it forwards it, and a newer broker may accept more values
+    // than kraftd knows. So check only the requests that were sent to the controller directly.
     if resource.kind == configs::BROKER && !context.forwarded {
-        let why =
+        let why_unreadable =
             |(key, value): &Change| releases::why_unreadable(view.image, key, value.as_ref()?);
-        if let Some(message) = changes.iter().find_map(why) {
-            return Err(invalid(&message));
+        if let Some(message) = changes.iter().find_map(why_unreadable) {
+            return Err(invalid_config(&message));
         }
     }
+
     view.settings.policies.check_change(resource, changes)
 }
 
 /// Rejects a value that is too long to be stored.
 pub(super) fn check_length(value: &str) -> Result<(), ApiError> {
     if value.encode_utf16().count() > VALUE_LENGTH_MAX {
-        return Err(invalid(
+        return Err(invalid_config(
             "The configuration value cannot be added because it exceeds the maximum value size \
              of 32767 bytes.",
         ));
@@ -183,7 +210,7 @@ pub(super) fn check_length(value: &str) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// The records of changes.
+/// Builds the config records for the changes of one resource.
 pub(super) fn records(
     image: &Image,
     resource: &ConfigResource,
@@ -199,13 +226,13 @@ pub(super) fn records(
         };
         Record::Config(record).at(0)
     };
+
     let mut records = Vec::with_capacity(changes.len());
     for (key, value) in changes {
         if *resource == ConfigResource::all_brokers() && places::is_apart(image, &key) {
-            if image
-                .config(resource)
-                .is_some_and(|it| it.get(&key).is_some())
-            {
+            // The default moves to the placeholder broker, and must not remain in both places.
+            let cluster_defaults = image.config(resource);
+            if cluster_defaults.is_some_and(|defaults| defaults.get(&key).is_some()) {
                 records.push(record(resource, key.clone(), None));
             }
             records.push(record(&places::APART, key, value));
@@ -222,8 +249,10 @@ pub(super) fn clear_elr(image: &Image, records: &[VersionedRecord]) -> Vec<Versi
     if !levels::elr_enabled(image) {
         return Vec::new();
     }
-    let clears = |versioned: &VersionedRecord| match &versioned.record {
-        Record::Config(config) if config.name == MIN_ISR => {
+
+    let clear_record = |versioned: &VersionedRecord| match &versioned.record {
+        Record::Config(config) if config.name == min_isr::KEY => {
+            // An empty topic name clears the ELR of all topics.
             let topic_name = if config.resource_type == configs::TOPIC {
                 config.resource_name.clone()
             } else {
@@ -237,11 +266,16 @@ pub(super) fn clear_elr(image: &Image, records: &[VersionedRecord]) -> Vec<Versi
         }
         _ => None,
     };
-    records.iter().filter_map(clears).collect()
+    records.iter().filter_map(clear_record).collect()
 }
 
-/// Rejects a principal that may not change this configuration.
-fn may_alter(view: &View<'_>, context: &Context, kind: i8, name: &str) -> Result<(), ApiError> {
+/// Rejects a principal that lacks the permission ALTER_CONFIGS on this resource.
+fn check_permission(
+    view: &View<'_>,
+    context: &Context,
+    kind: i8,
+    name: &str,
+) -> Result<(), ApiError> {
     match config_resource(kind, name) {
         Some((resource, code)) if !view.allows(context, Operation::AlterConfigs, resource) => {
             Err(denied(code))
@@ -250,7 +284,7 @@ fn may_alter(view: &View<'_>, context: &Context, kind: i8, name: &str) -> Result
     }
 }
 
-/// The resource whose ACLs protect a configuration, and the error code for a denial.
+/// The ACL resource that protects a config resource, and the error code for a denial.
 pub(super) fn config_resource(kind: i8, name: &str) -> Option<(Resource<'_>, ErrorCode)> {
     match kind {
         configs::TOPIC => Some((Resource::Topic(name), ErrorCode::TopicAuthorizationFailed)),
@@ -262,7 +296,7 @@ pub(super) fn config_resource(kind: i8, name: &str) -> Option<(Resource<'_>, Err
     }
 }
 
-/// Checks the new value of one key of a broker.
+/// Checks the new value of one broker config. Other resources are checked only as a whole.
 fn check_change(
     view: &View<'_>,
     context: &Context,
@@ -273,38 +307,36 @@ fn check_change(
     if resource.kind != configs::BROKER {
         return Ok(());
     }
-    if key == MIN_ISR && levels::elr_enabled(view.image) {
+
+    // With ELR, the controller and all brokers must use the same min.insync.replicas (KIP-966).
+    if key == min_isr::KEY && levels::elr_enabled(view.image) {
         if !resource.name.is_empty() {
-            return Err(invalid(
+            return Err(invalid_config(
                 "Broker-level min.insync.replicas cannot be altered while ELR is enabled.",
             ));
         }
         if value.is_none() {
-            return Err(invalid(
+            return Err(invalid_config(
                 "Cluster-level min.insync.replicas cannot be removed while ELR is enabled.",
             ));
         }
     }
-    // Brokers do not know these keys, so they have not checked them.
-    if let Some(value) = value.filter(|_| key.starts_with(places::PREFIX)) {
-        let own = keys::find(key).filter(|it| it.mode != Mode::ReadOnly);
-        let own =
-            own.ok_or_else(|| invalid(&format!("{key} is not a dynamic config of kraftd.")))?;
+
+    // Brokers do not know kraftd's configs, so they forward them unchecked.
+    if let Some(value) = value
+        && key.starts_with(places::PREFIX)
+    {
         let level = if resource.name.is_empty() {
             Level::Cluster
         } else {
             Level::Node
         };
-        let is_misplaced =
-            level == Level::Node && own.mode == Mode::ClusterWide && key != keys::LEADERSHIP;
-        let of_node = is_misplaced.then(|| "it can only be set as a cluster-wide default".into());
-        if let Some(why) = of_node.or_else(|| why_ignored(key, value, level)) {
-            return Err(invalid(&format!("{key} cannot be set: {why}.")));
-        }
+        check_kraftd_config(key, value, level)?;
     }
-    if key == CORDONED {
+
+    if key == CORDONED_LOG_DIRS {
         if !levels::metadata_version(view.image).cordoned_log_dirs() {
-            return Err(invalid(
+            return Err(invalid_config(
                 "The cordoned.log.dirs configuration value cannot be set because it requires \
                  metadata.version >= 4.3-IV0",
             ));
@@ -312,10 +344,10 @@ fn check_change(
         let before = view
             .image
             .config(resource)
-            .and_then(|map| map.get(CORDONED));
+            .and_then(|map| map.get(CORDONED_LOG_DIRS));
         // Brokers check the names of the directories before they forward a request.
         if !context.forwarded && !is_subset(value.unwrap_or_default(), before.unwrap_or_default()) {
-            return Err(invalid(
+            return Err(invalid_config(
                 "When updating cordoned.log.dirs via controllers,  the new value must be a \
                  subset of the current configuration value.",
             ));
@@ -324,11 +356,38 @@ fn check_change(
     Ok(())
 }
 
-fn is_subset(value: &str, of: &str) -> bool {
-    let of: BTreeSet<String> = split_list(of).into_iter().collect();
-    split_list(value).iter().all(|entry| of.contains(entry))
+/// Rejects a value of a `kraftd.*` config that would have no effect at this level.
+fn check_kraftd_config(key: &str, value: &str, level: Level) -> Result<(), ApiError> {
+    let definition = keys::find(key).filter(|definition| definition.mode != Mode::ReadOnly);
+    let Some(definition) = definition else {
+        return Err(invalid_config(&format!(
+            "{key} is not a dynamic config of kraftd."
+        )));
+    };
+
+    // Of the cluster-wide configs, only `kraftd.leadership` may differ between the nodes.
+    let is_misplaced =
+        level == Level::Node && definition.mode == Mode::ClusterWide && key != keys::LEADERSHIP;
+    let reason = if is_misplaced {
+        Some("it can only be set as a cluster-wide default".into())
+    } else {
+        why_ignored(key, value, level)
+    };
+    match reason {
+        Some(why) => Err(invalid_config(&format!("{key} cannot be set: {why}."))),
+        None => Ok(()),
+    }
 }
 
+/// Whether each entry of the comma-separated `list` is also in `superset`.
+fn is_subset(list: &str, superset: &str) -> bool {
+    let superset: BTreeSet<String> = split_list(superset).into_iter().collect();
+    split_list(list)
+        .iter()
+        .all(|entry| superset.contains(entry))
+}
+
+/// Checks the resource's name, and all configs that it has after the change.
 fn check_values(
     view: &View<'_>,
     resource: &ConfigResource,
@@ -336,24 +395,27 @@ fn check_values(
     after: &BTreeMap<String, String>,
 ) -> Result<(), ApiError> {
     let name = resource.name.as_str();
+
     match resource.kind {
         configs::TOPIC => {
             if name.is_empty() {
-                return Err(request("Default topic resources are not allowed."));
+                return Err(invalid_request("Default topic resources are not allowed."));
             }
             topic_names::check(name)?;
             topic::validate(view.image, view.settings, before, after)
         }
         configs::BROKER if name.is_empty() => Ok(()),
         configs::BROKER => match name.parse::<i32>() {
-            Ok(id) if id < 0 => Err(request("Invalid negative broker ID.")),
+            Ok(id) if id < 0 => Err(invalid_request("Invalid negative broker ID.")),
             Ok(_) => Ok(()),
-            Err(_) => Err(request("Unable to parse broker name as a base 10 number.")),
+            Err(_) => Err(invalid_request(
+                "Unable to parse broker name as a base 10 number.",
+            )),
         },
         configs::CLIENT_METRICS => client_metrics::validate(name, after),
         _ => {
             if name.is_empty() {
-                return Err(request("Default group resources are not allowed."));
+                return Err(invalid_request("Default group resources are not allowed."));
             }
             if !after.is_empty() && releases::has_only_kafka_3(view.image) {
                 return Err(unknown_resource_type(resource.kind));
@@ -363,6 +425,7 @@ fn check_values(
     }
 }
 
+/// Rejects a topic or a node that does not exist. Groups and subscriptions need no creation.
 fn check_exists(view: &View<'_>, resource: &ConfigResource) -> Result<(), ApiError> {
     let name = resource.name.as_str();
     match resource.kind {
@@ -372,11 +435,11 @@ fn check_exists(view: &View<'_>, resource: &ConfigResource) -> Result<(), ApiErr
         )),
         configs::BROKER if !name.is_empty() => {
             let id = NodeId(name.parse().unwrap_or(-1));
-            let known = view.image.broker(id).is_some()
+            let is_known_node = view.image.broker(id).is_some()
                 || view.image.controllers().contains_key(&id)
                 || view.settings.static_voters.contains(&id)
                 || view.settings.node_id == id;
-            if known {
+            if is_known_node {
                 return Ok(());
             }
             Err(ApiError::new(
@@ -388,10 +451,10 @@ fn check_exists(view: &View<'_>, resource: &ConfigResource) -> Result<(), ApiErr
     }
 }
 
-fn invalid(message: &str) -> ApiError {
+fn invalid_config(message: &str) -> ApiError {
     ApiError::new(ErrorCode::InvalidConfig, message)
 }
 
-fn request(message: &str) -> ApiError {
+fn invalid_request(message: &str) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, message)
 }

@@ -7,7 +7,7 @@ use super::unknown::unknown_key;
 use crate::keys::{CLIENT_METRICS_KEYS, Value, trim};
 use crate::types::{ApiError, ErrorCode};
 
-/// The values of `interval.ms`, inclusive.
+/// The minimum and the maximum of `interval.ms`, both inclusive.
 const INTERVAL_MS: (i64, i64) = (100, 3_600_000);
 
 /// The attributes of clients that a pattern can match.
@@ -20,23 +20,25 @@ const MATCH_KEYS: &[&str] = &[
     "client_source_port",
 ];
 
-/// Checks a whole subscription.
-pub(super) fn validate(name: &str, own: &BTreeMap<String, String>) -> Result<(), ApiError> {
-    let refuse = |message: String| ApiError::new(ErrorCode::InvalidRequest, message);
-    let invalid = |message: String| ApiError::new(ErrorCode::InvalidConfig, message);
+/// Checks the name and all configs of a subscription, in the order of the Java controller.
+pub(super) fn validate(name: &str, configs: &BTreeMap<String, String>) -> Result<(), ApiError> {
+    let invalid_request = |message: String| ApiError::new(ErrorCode::InvalidRequest, message);
+    let invalid_config = |message: String| ApiError::new(ErrorCode::InvalidConfig, message);
+
     if name.is_empty() {
-        return Err(refuse("Subscription name can't be empty".into()));
+        return Err(invalid_request("Subscription name can't be empty".into()));
     }
-    let known = |key: &str| CLIENT_METRICS_KEYS.iter().any(|known| known.name == key);
-    if let Some(key) = unknown_key(own, known) {
-        return Err(refuse(format!(
+    let is_known = |name: &str| CLIENT_METRICS_KEYS.iter().any(|key| key.name == name);
+    if let Some(key) = unknown_key(configs, is_known) {
+        return Err(invalid_request(format!(
             "Unknown client metrics configuration: {key}"
         )));
     }
+
     let mut interval = None;
     let mut patterns = Vec::new();
     for key in CLIENT_METRICS_KEYS {
-        let Some(text) = own.get(key.name) else {
+        let Some(text) = configs.get(key.name) else {
             continue;
         };
         match key.read(text)? {
@@ -45,23 +47,26 @@ pub(super) fn validate(name: &str, own: &BTreeMap<String, String>) -> Result<(),
             _ => {}
         }
     }
+
     let (least, most) = INTERVAL_MS;
     if let Some(interval) = interval.filter(|ms| !(least..=most).contains(ms)) {
-        return Err(refuse(format!(
+        return Err(invalid_request(format!(
             "Invalid value {interval} for interval.ms, interval must be between {least} and {most} \
              (1 hour)"
         )));
     }
+
     match patterns.iter().find(|pattern| !is_pattern(pattern)) {
-        Some(malformed) => Err(invalid(format!(
+        Some(malformed) => Err(invalid_config(format!(
             "Illegal client matching pattern: {malformed}"
         ))),
         None => Ok(()),
     }
 }
 
-/// True for `key=regular expression`.
+/// Whether the text has the form `attribute=regular expression`, with a known attribute.
 fn is_pattern(text: &str) -> bool {
+    // Java's `split` drops empty parts at the end.
     let mut parts = text.trim_end_matches('=').split('=');
     let (Some(key), Some(pattern), None) = (parts.next(), parts.next(), parts.next()) else {
         return false;
@@ -110,26 +115,29 @@ mod tests {
 
     #[test]
     fn error_code_depends_on_the_rule() {
-        let own = |key: &str, value: &str| BTreeMap::from([(key.to_owned(), value.to_owned())]);
-        let code = |name: &str, own| validate(name, &own).map_err(|error| error.code);
-        assert_eq!(code("s", own("interval.ms", "100")), Ok(()));
+        let configs = |key: &str, value: &str| BTreeMap::from([(key.to_owned(), value.to_owned())]);
+        let code = |name: &str, configs| validate(name, &configs).map_err(|error| error.code);
+        assert_eq!(code("s", configs("interval.ms", "100")), Ok(()));
         assert_eq!(
-            code("", own("interval.ms", "100")),
+            code("", configs("interval.ms", "100")),
             Err(ErrorCode::InvalidRequest)
         );
         assert_eq!(
-            code("s", own("interval.ms", "99")),
+            code("s", configs("interval.ms", "99")),
             Err(ErrorCode::InvalidRequest)
         );
         assert_eq!(
-            code("s", own("interval.ms", "x")),
+            code("s", configs("interval.ms", "x")),
             Err(ErrorCode::InvalidConfig)
         );
         assert_eq!(
-            code("s", own("metrics", "a,,b")),
+            code("s", configs("metrics", "a,,b")),
             Err(ErrorCode::InvalidConfig)
         );
-        assert_eq!(code("s", own("metrics", "a,a")), Ok(()));
-        assert_eq!(code("s", own("nosuch", "")), Err(ErrorCode::InvalidRequest));
+        assert_eq!(code("s", configs("metrics", "a,a")), Ok(()));
+        assert_eq!(
+            code("s", configs("nosuch", "")),
+            Err(ErrorCode::InvalidRequest)
+        );
     }
 }

@@ -1,50 +1,54 @@
-//! Which stored BROKER configurations have an effect on a node (KIP-226). The log can have any
-//! value; a node ignores keys that cannot change while it runs, and invalid values.
+//! Which dynamic broker configs have an effect on a node (KIP-226). The log can contain any value,
+//! but a node ignores invalid values and configs that cannot change while it runs.
 
 use crate::keys::{self as keys, BROKER, Kind, LISTENER_PREFIX, Mode, Value};
 
 /// The level at which a value is set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Level {
-    /// For all nodes.
+    /// The value is a cluster default.
     Cluster,
-    /// For one node.
+    /// The value is set for one node.
     Node,
 }
 
-/// The type of a key's values; `None` for unknown keys.
+/// The type of a config's values, or `None` for an unknown config.
 pub(super) fn kind_of(name: &str) -> Option<Kind> {
     let key = keys::find_prefixed(name).filter(|key| key.is_described());
     key.or_else(|| keys::find_former(BROKER, name))
         .map(|key| key.kind)
 }
 
-/// Whether a value that is set at this level has an effect. Unknown keys may be those of plugins,
-/// so theirs have.
+/// Whether a value that is set at this level has an effect. An unknown config may belong to a
+/// plugin, so it counts as effective.
 pub(super) fn has_effect(name: &str, value: &str, level: Level) -> bool {
     why_ignored(name, value, level).is_none()
 }
 
-/// Why a value has no effect: the end of a sentence.
+/// Why a node ignores this value, as a clause for a message. `None` if the value has an effect.
 pub(super) fn why_ignored(name: &str, value: &str, level: Level) -> Option<String> {
-    let has_prefix = name.starts_with(LISTENER_PREFIX);
+    let has_listener_prefix = name.starts_with(LISTENER_PREFIX);
     let key = keys::find_prefixed(name);
     let mode = key.map(|key| key.mode);
-    let is_store = ["ssl.key.password", "ssl.keystore.", "ssl.truststore."];
-    if !has_prefix && mode == Some(Mode::ReadOnly) {
+    if !has_listener_prefix && mode == Some(Mode::ReadOnly) {
         return Some("it cannot be changed dynamically".to_owned());
     }
-    if is_store.iter().any(|start| name.starts_with(start)) {
+
+    // Keystores and truststores can be changed only for one listener at a time.
+    let store_prefixes = ["ssl.key.password", "ssl.keystore.", "ssl.truststore."];
+    if store_prefixes.iter().any(|prefix| name.starts_with(prefix)) {
         return Some("it needs a listener prefix".to_owned());
     }
-    let is_per_node = mode.map_or(has_prefix, |mode| mode != Mode::ClusterWide);
+
+    let is_per_node = mode.map_or(has_listener_prefix, |mode| mode != Mode::ClusterWide);
     if level == Level::Cluster && is_per_node {
         return Some("it can only be set for a single node".to_owned());
     }
     read(name, value).err()
 }
 
-/// The number that a node uses for this value of a dynamic key; `None` for values without effect.
+/// The number that a node uses for this value of a dynamic config. `None` if the value is invalid
+/// or not a number.
 #[must_use]
 pub fn number(name: &str, value: &str) -> Option<i64> {
     match read(name, value) {
@@ -53,16 +57,19 @@ pub fn number(name: &str, value: &str) -> Option<i64> {
     }
 }
 
-/// Reads the value of a dynamic key, or returns why it is invalid. Other keys have no value here.
+/// Parses the value of a dynamic config, or returns why it is invalid. Returns `Ok(None)` for a
+/// config that is unknown or not dynamic.
 fn read(name: &str, value: &str) -> Result<Option<Value>, String> {
     let key = keys::find_prefixed(name).filter(|key| key.mode != Mode::ReadOnly);
-    // The tool of Kafka 3.9 deletes the values that DescribeConfigs leaves out.
+    // Accept what Kafka 3.9 accepted, because its `kafka-configs.sh` deletes the values that
+    // DescribeConfigs omits.
     let key = keys::find_former(BROKER, name)
-        .filter(|it| it.read(value).is_ok())
+        .filter(|former_key| former_key.read(value).is_ok())
         .or(key);
     let Some(key) = key else {
         return Ok(None);
     };
+
     match key.read(value) {
         Err(_) => Err(format!("it must be {}", key.valid_values())),
         Ok(Value::Number(number))

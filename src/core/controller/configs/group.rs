@@ -9,8 +9,9 @@ use crate::image::Image;
 use crate::keys::{self as keys, GROUP_KEYS, Key, Value, split_list};
 use crate::types::{ApiError, ErrorCode};
 
-/// Keys with a minimum or maximum among the server keys, in the order in which Kafka checks them.
-const BOUNDED: [&str; 15] = [
+/// The group configs for which a broker config sets a minimum or a maximum, in the order in which
+/// Kafka checks them.
+const BOUNDED_CONFIGS: [&str; 15] = [
     "consumer.heartbeat.interval.ms",
     "consumer.session.timeout.ms",
     "consumer.assignment.interval.ms",
@@ -28,41 +29,41 @@ const BOUNDED: [&str; 15] = [
     "streams.num.warmup.replicas",
 ];
 
-/// The metadata.version of release 4.4: 4.4-IV2. Clusters below it get the messages of 4.3, which
-/// name the server key of a bound and not its value.
-const NUMBERS_SINCE: i16 = 33;
+/// The level of `metadata.version` 4.4-IV2, from which an error names the value of a bound.
+/// Clusters below it get the messages of Kafka 4.3, which name the broker config of the bound.
+const NUMERIC_BOUNDS_LEVEL: i16 = 33;
 
 /// Kafka's only task assignor.
 const STICKY: &str = "sticky";
 const STICKY_CLASS: &str = "org.apache.kafka.coordinator.group.streams.assignor.StickyTaskAssignor";
 
-/// The server key that gives a group key its default.
+/// The broker config that gives a group config its default.
 pub(super) fn server_key(name: &str) -> Option<&'static Key> {
     keys::find(&keys::group_default(name))
 }
 
-/// The server key for a bound, `min` or `max`, of a group key, where there is one.
-fn bound(name: &str, end: &str) -> Option<&'static Key> {
-    keys::find(&keys::group_bound(name, end))
+/// The broker config with the `min` or the `max` of a group config, if there is one.
+fn bound(name: &str, min_or_max: &str) -> Option<&'static Key> {
+    keys::find(&keys::group_bound(name, min_or_max))
 }
 
-/// The number of a server key in the node's file, or its default.
-fn number(settings: &Settings, key: &Key) -> i64 {
-    let set = settings.static_configs.get(key.name);
-    match key.value_or_default(set.map(String::as_str)) {
+/// The value of a numeric broker config in this node's `server.properties`, or its default.
+fn static_number(settings: &Settings, key: &Key) -> i64 {
+    let text = settings.static_configs.get(key.name);
+    match key.value_or_default(text.map(String::as_str)) {
         Some(Value::Number(number)) => number,
         _ => 0,
     }
 }
 
-/// Checks the whole configuration of a group against its own rules and this node's bounds.
+/// Checks all configs of a group against their definitions and against this node's bounds.
 pub(super) fn validate(
     image: &Image,
     settings: &Settings,
-    own: &BTreeMap<String, String>,
+    configs: &BTreeMap<String, String>,
 ) -> Result<(), ApiError> {
-    let has_numbers = metadata_version(image).level() >= NUMBERS_SINCE;
-    check(settings, own, has_numbers)
+    let prints_bound_values = metadata_version(image).level() >= NUMERIC_BOUNDS_LEVEL;
+    check(settings, configs, prints_bound_values)
 }
 
 fn invalid(message: impl Into<String>) -> ApiError {
@@ -71,14 +72,15 @@ fn invalid(message: impl Into<String>) -> ApiError {
 
 fn check(
     settings: &Settings,
-    own: &BTreeMap<String, String>,
-    has_numbers: bool,
+    configs: &BTreeMap<String, String>,
+    prints_bound_values: bool,
 ) -> Result<(), ApiError> {
     let is_known = |name: &str| GROUP_KEYS.iter().any(|key| key.name == name);
-    if let Some(name) = unknown_key(own, is_known) {
+    if let Some(name) = unknown_key(configs, is_known) {
         return Err(invalid(format!("Unknown group config name: {name}")));
     }
-    let tags = own.get("streams.rack.aware.assignment.tags");
+
+    let tags = configs.get("streams.rack.aware.assignment.tags");
     let mut tags: Vec<String> = tags.map(|text| split_list(text)).unwrap_or_default();
     let tag_count = tags.len();
     tags.sort_unstable();
@@ -88,21 +90,24 @@ fn check(
             "streams.rack.aware.assignment.tags must not contain duplicate tag keys.",
         ));
     }
+
     let mut values = BTreeMap::new();
     for key in GROUP_KEYS {
-        if let Some(text) = own.get(key.name) {
+        if let Some(text) = configs.get(key.name) {
             values.insert(key.name, key.read(text)?);
         }
     }
-    for name in BOUNDED {
+    for name in BOUNDED_CONFIGS {
         if let Some(Value::Number(number)) = values.get(name) {
-            check_bounds(settings, name, *number, has_numbers)?;
+            check_bounds(settings, name, *number, prints_bound_values)?;
         }
     }
+
     check_assignor(settings, &values)?;
-    for kind in ["consumer", "share", "streams"] {
-        check_session(settings, &values, kind)?;
+    for group_type in ["consumer", "share", "streams"] {
+        check_session(settings, &values, group_type)?;
     }
+
     match values.get("errors.deadletterqueue.topic.name") {
         Some(Value::Text(name)) if name.starts_with("__") => Err(invalid(
             "errors.deadletterqueue.topic.name: DLQ topic name must not start with '__'",
@@ -115,34 +120,37 @@ fn check_bounds(
     settings: &Settings,
     name: &str,
     value: i64,
-    has_numbers: bool,
+    prints_bound_values: bool,
 ) -> Result<(), ApiError> {
-    let bound = |end| bound(name, end).map(|key| (key.name, number(settings, key)));
-    let (min, max) = (bound("min"), bound("max"));
+    let read_bound =
+        |min_or_max| bound(name, min_or_max).map(|key| (key.name, static_number(settings, key)));
+    let min = read_bound("min");
+    let max = read_bound("max");
     let is_below = min.is_some_and(|(_, min)| value < min);
     let is_above = max.is_some_and(|(_, max)| value > max);
+
     if !is_below && !is_above {
         return Ok(());
     }
-    if let (true, Some((_, min)), Some((_, max))) = (has_numbers, min, max) {
+    if prints_bound_values && let (Some((_, min)), Some((_, max))) = (min, max) {
         return Err(invalid(format!(
             "{name} must be in the range {min} to {max} inclusive."
         )));
     }
 
-    let (words, broken) = if is_below {
+    let (relation, violated_bound) = if is_below {
         ("greater", min)
     } else {
         ("less", max)
     };
-    let (key, limit) = broken.unwrap_or_default();
-    let limit = if has_numbers {
+    let (key, limit) = violated_bound.unwrap_or_default();
+    let limit = if prints_bound_values {
         limit.to_string()
     } else {
         key.to_owned()
     };
     Err(invalid(format!(
-        "{name} must be {words} than or equal to {limit}"
+        "{name} must be {relation} than or equal to {limit}"
     )))
 }
 
@@ -151,6 +159,7 @@ fn assignor_name(entry: &str) -> &str {
     if entry == STICKY_CLASS { STICKY } else { entry }
 }
 
+/// Rejects a Streams assignor that `group.streams.assignors` certainly does not register.
 fn check_assignor(settings: &Settings, values: &BTreeMap<&str, Value>) -> Result<(), ApiError> {
     let Some(Value::Text(name)) = values.get("streams.assignor.name") else {
         return Ok(());
@@ -161,7 +170,9 @@ fn check_assignor(settings: &Settings, values: &BTreeMap<&str, Value>) -> Result
         .iter()
         .map(|entry| assignor_name(entry))
         .collect();
-    // Every other entry is a Java class, whose name only the class itself knows.
+
+    // Any other entry is a Java class. Only that class knows its short name, so any name may be
+    // right.
     if registered
         .iter()
         .any(|entry| entry == name || *entry != STICKY)
@@ -175,20 +186,21 @@ fn check_assignor(settings: &Settings, values: &BTreeMap<&str, Value>) -> Result
     )))
 }
 
-/// A session must be longer than the interval of heartbeats.
+/// Checks that the session timeout of one group type is longer than its heartbeat interval.
 fn check_session(
     settings: &Settings,
     values: &BTreeMap<&str, Value>,
-    kind: &str,
+    group_type: &str,
 ) -> Result<(), ApiError> {
-    let session = format!("{kind}.session.timeout.ms");
-    let heartbeat = format!("{kind}.heartbeat.interval.ms");
+    let session = format!("{group_type}.session.timeout.ms");
+    let heartbeat = format!("{group_type}.heartbeat.interval.ms");
     if !values.contains_key(session.as_str()) && !values.contains_key(heartbeat.as_str()) {
         return Ok(());
     }
+
     let value = |name: &str| match values.get(name) {
         Some(Value::Number(number)) => *number,
-        _ => server_key(name).map_or(0, |key| number(settings, key)),
+        _ => server_key(name).map_or(0, |key| static_number(settings, key)),
     };
     if value(&session) > value(&heartbeat) {
         return Ok(());
@@ -210,10 +222,10 @@ mod tests {
             .collect()
     }
 
-    fn error(file: &[(&str, &str)], own: &[(&str, &str)]) -> Option<String> {
+    fn error(file: &[(&str, &str)], configs: &[(&str, &str)]) -> Option<String> {
         let mut settings = settings();
         settings.static_configs = map(file);
-        check(&settings, &map(own), true).err()?.message
+        check(&settings, &map(configs), true).err()?.message
     }
 
     #[test]
@@ -222,7 +234,7 @@ mod tests {
         assert_eq!(error(&[], &session("60000")), None);
         let wide = [("group.consumer.max.session.timeout.ms", "70000")];
         assert_eq!(error(&wide, &session("70000")), None);
-        for (own, part) in [
+        for (configs, part) in [
             (
                 &session("60001"),
                 "must be in the range 45000 to 60000 inclusive.",
@@ -252,10 +264,10 @@ mod tests {
                 "must not start with '__'",
             ),
         ] {
-            let message = error(&[], own).unwrap_or_default();
-            assert!(message.contains(part), "{own:?}: {message}");
+            let message = error(&[], configs).unwrap_or_default();
+            assert!(message.contains(part), "{configs:?}: {message}");
         }
-        for name in BOUNDED {
+        for name in BOUNDED_CONFIGS {
             assert!(
                 bound(name, "min").or_else(|| bound(name, "max")).is_some(),
                 "{name}"

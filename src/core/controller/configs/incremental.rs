@@ -1,4 +1,4 @@
-//! IncrementalAlterConfigs (KIP-339): sets, deletes, appends to or subtracts from single keys.
+//! IncrementalAlterConfigs (KIP-339): sets, deletes, appends to or subtracts from single configs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,10 +16,10 @@ use crate::records::VersionedRecord;
 use crate::types::java_order::as_hashed;
 use crate::types::{ApiError, ErrorCode};
 
-/// The change of one key.
+/// The change of one config.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
-    /// Replaces the value; `None` deletes it, as in Java.
+    /// Replaces the value. A null value deletes the config, as in the Java controller.
     Set(Option<String>),
     /// Deletes the value.
     Delete,
@@ -46,11 +46,11 @@ impl<'a> Subject<'a> {
     }
 }
 
-/// Operations by key.
+/// The operations on one resource, by config name.
 pub(crate) type Operations = IndexMap<String, Operation>;
 
-/// Handles IncrementalAlterConfigs v0 and v1: each resource succeeds or fails as a whole. Loggers
-/// were handled before; see [`super::loggers`].
+/// Handles IncrementalAlterConfigs v0 and v1: each resource succeeds or fails as a whole.
+/// [`super::loggers`] has already taken the loggers out of the request.
 ///
 /// # Errors
 /// `POLICY_VIOLATION` when the request is too large.
@@ -61,23 +61,25 @@ pub(in crate::controller) fn decide(
     request: &IncrementalAlterConfigsRequest,
 ) -> Result<Decision, ApiError> {
     let resources = request.resources.iter().map(|resource| {
-        let named = (resource.resource_type, resource.resource_name.as_str());
-        (named, resource.configs.as_slice())
+        let resource_key = (resource.resource_type, resource.resource_name.as_str());
+        (resource_key, resource.configs.as_slice())
     });
-    let change = |resource: &ConfigResource, altered: &[AlterableConfig]| {
-        let operations = operations(altered)?;
+    let change = |resource: &ConfigResource, configs: &[AlterableConfig]| {
+        let operations = parse_operations(configs)?;
         alter_resource(view, context, Subject::Known(resource), &operations)
     };
     let alter::Altered {
         mut records,
         outcomes,
     } = alter::each(view, soft, context, resources, change)?;
+
     if request.validate_only {
         records.clear();
     }
+
     let outcomes = outcomes.into_iter();
     let responses = outcomes
-        .map(|(named, outcome)| response(named, outcome))
+        .map(|(resource_key, outcome)| response(resource_key, outcome))
         .collect();
     let reply = IncrementalAlterConfigsResponse::default().with_responses(responses);
     Ok(Decision::atomic(
@@ -101,6 +103,7 @@ pub(in crate::controller) fn alter_and_clear_elr(
     Ok(records)
 }
 
+/// Validates the operations on one resource, and builds their records.
 fn alter_resource(
     view: &View<'_>,
     context: &Context,
@@ -108,25 +111,35 @@ fn alter_resource(
     operations: &Operations,
 ) -> Result<Vec<VersionedRecord>, ApiError> {
     let resource = subject.resource();
-    let new = matches!(subject, Subject::New(_));
-    let before = view.image.config(resource).filter(|_| !new);
+    let is_new_topic = matches!(subject, Subject::New(_));
+    let before = if is_new_topic {
+        None
+    } else {
+        view.image.config(resource)
+    };
+
     let mut changes = Vec::new();
     for (key, operation) in operations {
-        let old = match *resource == ConfigResource::all_brokers() {
-            true => places::default(view.image, key),
-            false => before.and_then(|map| map.get(key)),
+        let old_value = if *resource == ConfigResource::all_brokers() {
+            places::default(view.image, key)
+        } else {
+            before.and_then(|map| map.get(key))
         };
-        let new = applied(resource.kind, key, old, operation)?;
-        // A broker reloads key stores when its configuration is written, changed or not.
-        if old != new.as_deref() || resource.kind == configs::BROKER {
-            changes.push((key.clone(), new));
+        let new_value = value_after(resource.kind, key, old_value, operation)?;
+
+        // A broker reloads its keystores when their configs are written, so it also gets unchanged
+        // values.
+        if old_value != new_value.as_deref() || resource.kind == configs::BROKER {
+            changes.push((key.clone(), new_value));
         }
     }
-    alter::check(view, context, resource, new, &changes, &[])?;
+
+    alter::check(view, context, resource, is_new_topic, &changes, &[])?;
     Ok(alter::records(view.image, resource, changes))
 }
 
-fn applied(
+/// The value of a config after one operation. `None` means that it is deleted.
+fn value_after(
     kind: i8,
     key: &str,
     old: Option<&str>,
@@ -138,31 +151,34 @@ fn applied(
         Operation::Append(items) => ("APPEND", items),
         Operation::Subtract(items) => ("SUBTRACT", items),
     };
-    // Kafka's controller knows the types of these keys only.
-    let known = match kind {
+
+    // The Java controller knows the types only of topic and broker configs, and so rejects list
+    // operations on others.
+    let definition = match kind {
         configs::TOPIC => keys::find_in(kind, key),
         configs::BROKER => keys::find(key),
         _ => None,
     };
-    let Some(known) = known.filter(|known| known.kind == Kind::List) else {
+    let Some(definition) = definition.filter(|definition| definition.kind == Kind::List) else {
         return Err(ApiError::new(
             ErrorCode::InvalidConfig,
             format!("Can't {verb} to key {key} because its type is not LIST."),
         ));
     };
     alter::check_length(items)?;
-    let base = old.or(known.default).unwrap_or_default();
+
+    let base = old.or(definition.default).unwrap_or_default();
     let mut parts: Vec<&str> = base.split(',').filter(|part| !part.is_empty()).collect();
     if matches!(operation, Operation::Append(_)) {
-        let mut known: BTreeSet<&str> = parts.iter().copied().collect();
-        parts.extend(java_split(items).filter(|item| known.insert(item)));
+        let mut present: BTreeSet<&str> = parts.iter().copied().collect();
+        parts.extend(java_split(items).filter(|item| present.insert(item)));
     } else {
-        // Each item of the request removes one equal item, the first.
-        let mut removed: BTreeMap<&str, usize> = BTreeMap::new();
+        // Each item of the request removes only the first equal item of the list.
+        let mut removals_left: BTreeMap<&str, usize> = BTreeMap::new();
         for item in java_split(items) {
-            *removed.entry(item).or_default() += 1;
+            *removals_left.entry(item).or_default() += 1;
         }
-        parts.retain(|part| match removed.get_mut(part) {
+        parts.retain(|part| match removals_left.get_mut(part) {
             Some(count) if *count > 0 => {
                 *count -= 1;
                 false
@@ -184,19 +200,22 @@ fn java_split(text: &str) -> impl Iterator<Item = &str> {
     kept.split(',').skip(usize::from(all_commas))
 }
 
-/// The last operation on each key, in the order of Java, which reports the first error.
-fn operations(altered: &[AlterableConfig]) -> Result<Operations, ApiError> {
-    let mut operations = Operations::with_capacity(altered.len());
-    for config in altered {
+/// The last operation on each config. They have the order of a Java `HashMap`, which decides which
+/// of several errors is reported.
+fn parse_operations(configs: &[AlterableConfig]) -> Result<Operations, ApiError> {
+    let mut operations = Operations::with_capacity(configs.len());
+    for config in configs {
         let key = config.name.as_str().to_owned();
         let value = config.value.as_ref().map(|value| value.as_str().to_owned());
-        // Java fails here with a null pointer and loses its leadership.
+        // For a null value in a list operation, the Java controller throws a NullPointerException
+        // and loses its leadership.
         let items = || {
             value.clone().ok_or_else(|| {
                 let message = format!("Null value not supported for : {key}");
                 ApiError::new(ErrorCode::InvalidRequest, message)
             })
         };
+
         let operation = match config.config_operation {
             0 => Operation::Set(value),
             1 => Operation::Delete,
@@ -214,7 +233,7 @@ fn operations(altered: &[AlterableConfig]) -> Result<Operations, ApiError> {
 
 /// The response for one resource.
 pub(super) fn response(
-    key: (i8, &str),
+    (kind, name): alter::ResourceKey<'_>,
     result: Result<(), ApiError>,
 ) -> AlterConfigsResourceResponse {
     let (code, message) = match result {
@@ -224,6 +243,6 @@ pub(super) fn response(
     AlterConfigsResourceResponse::default()
         .with_error_code(code.code())
         .with_error_message(message.map(StrBytes::from_string))
-        .with_resource_type(key.0)
-        .with_resource_name(StrBytes::from_string(key.1.to_owned()))
+        .with_resource_type(kind)
+        .with_resource_name(StrBytes::from_string(name.to_owned()))
 }

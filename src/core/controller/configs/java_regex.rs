@@ -44,7 +44,7 @@ fn without_quotes(pattern: &str) -> String {
 /// What an escape stands for.
 enum Escape {
     Character(u32),
-    /// Such as `\d`.
+    /// A predefined character class, such as `\d`.
     Class,
     /// A boundary or a backreference, which cannot stand between brackets.
     Position,
@@ -53,13 +53,13 @@ enum Escape {
 /// What a `(` begins.
 enum Opening {
     Group,
-    /// Only flags, as in `(?i)`.
+    /// Flags without a group, as in `(?i)`.
     Flags,
     /// The flag `x`, after which blanks and comments have no meaning.
     Comments,
 }
 
-/// Each `read_*` returns `None` at a syntax error.
+/// A cursor in a pattern. Each `read_*` method returns `None` at a syntax error.
 struct Reader<'a> {
     rest: &'a str,
     group_names: BTreeSet<&'a str>,
@@ -131,7 +131,10 @@ impl<'a> Reader<'a> {
         if self.skip("{") {
             let count = |digits: &str| {
                 let is_number = digits.bytes().all(|byte| byte.is_ascii_digit());
-                digits.parse::<i32>().ok().filter(|_| is_number)
+                if !is_number {
+                    return None;
+                }
+                digits.parse::<i32>().ok()
             };
             let bounds = self.read_until('}')?;
             let (least, most) = bounds.split_once(',').unwrap_or((bounds, ""));

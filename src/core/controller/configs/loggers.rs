@@ -17,99 +17,117 @@ use crate::types::{ApiError, ErrorCode, NodeId};
 /// The result for the loggers in a request.
 #[derive(Debug, Default)]
 pub struct Altered {
-    /// The changes, in order.
+    /// The changes of log levels to apply, in the order of the request.
     pub changes: Vec<Change>,
     /// One response per resource.
     pub responses: Vec<AlterConfigsResourceResponse>,
 }
 
-/// Removes the loggers from a request and checks their changes, each resource as a whole. As in
-/// Java, `allowed` must check CLUSTER_ACTION and not ALTER_CONFIGS.
+/// Removes the logger resources from a request and checks their changes, each resource as a whole.
+/// `is_allowed` must check CLUSTER_ACTION and not ALTER_CONFIGS, as the Java controller does.
 ///
 /// # Errors
 /// `POLICY_VIOLATION` when the request is too large.
 pub fn take(
     loggers: &Loggers,
-    own: NodeId,
+    local_id: NodeId,
     request: &mut IncrementalAlterConfigsRequest,
-    allowed: impl Fn() -> bool,
+    is_allowed: impl Fn() -> bool,
 ) -> Result<Altered, ApiError> {
     let is_logger = |resource: &AlterConfigsResource| resource.resource_type == BROKER_LOGGER;
     let mut altered = Altered::default();
     if !request.resources.iter().any(is_logger) {
         return Ok(altered);
     }
-    let named = request.resources.iter().filter(|it| is_logger(it));
-    let keys: usize = named.map(|resource| resource.configs.len()).sum();
-    bounded_items(request.resources.len() + keys)?;
-    let (taken, others) = std::mem::take(&mut request.resources)
+
+    let logger_resources = request
+        .resources
+        .iter()
+        .filter(|resource| is_logger(resource));
+    let config_count: usize = logger_resources
+        .map(|resource| resource.configs.len())
+        .sum();
+    bounded_items(request.resources.len() + config_count)?;
+
+    // The other resources stay in the request, for the active controller.
+    let (logger_resources, others) = std::mem::take(&mut request.resources)
         .into_iter()
         .partition(is_logger);
     request.resources = others;
-    for resource in taken {
+
+    for resource in logger_resources {
         let name = resource.resource_name.as_str();
-        let changes = if allowed() {
-            check(loggers, own, name, &resource.configs)
+        let changes = if is_allowed() {
+            check_resource(loggers, local_id, name, &resource.configs)
         } else {
             Err(denied(ErrorCode::ClusterAuthorizationFailed))
         };
-        let outcome = changes.map(|changes| {
-            if !request.validate_only {
-                altered.changes.extend(changes);
+        let outcome = match changes {
+            Ok(changes) => {
+                if !request.validate_only {
+                    altered.changes.extend(changes);
+                }
+                Ok(())
             }
-        });
-        let answer = response((BROKER_LOGGER, name), outcome);
-        altered.responses.push(answer);
+            Err(error) => Err(error),
+        };
+        altered
+            .responses
+            .push(response((BROKER_LOGGER, name), outcome));
     }
     Ok(altered)
 }
 
-fn check(
+/// Checks the changes of one logger resource, whose name must be the id of this node.
+fn check_resource(
     loggers: &Loggers,
-    own: NodeId,
+    local_id: NodeId,
     name: &str,
     configs: &[AlterableConfig],
 ) -> Result<Vec<Change>, ApiError> {
     let node = name.parse::<i32>();
     let node = node
-        .map_err(|_| request(format!("Node id must be an integer, but it is: {name}")))
+        .map_err(|_| invalid_request(format!("Node id must be an integer, but it is: {name}")))
         .map(NodeId)?;
-    if node != own {
-        let text = format!("Unexpected node id. Expected {own}, but received {node}");
-        return Err(request(text));
+    if node != local_id {
+        let text = format!("Unexpected node id. Expected {local_id}, but received {node}");
+        return Err(invalid_request(text));
     }
+
     configs
         .iter()
-        .map(|config| change(loggers, config))
+        .map(|config| parse_change(loggers, config))
         .collect()
 }
 
-fn change(loggers: &Loggers, config: &AlterableConfig) -> Result<Change, ApiError> {
+fn parse_change(loggers: &Loggers, config: &AlterableConfig) -> Result<Change, ApiError> {
     let logger = config.name.as_str().to_owned();
     let not_for_loggers = |what: &str| {
         let text = format!("{what} is not allowed for the BROKER_LOGGER resource");
-        Err(request(text))
+        Err(invalid_request(text))
     };
-    let exists = || {
+    let check_exists = || {
         if loggers.has(&logger) {
             return Ok(());
         }
-        Err(invalid(format!(
+        Err(invalid_config(format!(
             "Logger {logger} does not exist! kraftd's loggers are {}. The Java logger names that \
              are listed with them are accepted too.",
             Loggers::own_names()
         )))
     };
+
+    // The operation codes are SET (0), DELETE (1), APPEND (2) and SUBTRACT (3).
     let level = match config.config_operation {
         0 => {
-            exists()?;
-            Some(level(&logger, config.value.as_deref())?)
+            check_exists()?;
+            Some(parse_level(&logger, config.value.as_deref())?)
         }
         1 => {
-            exists()?;
+            check_exists()?;
             if logger == ROOT {
                 let text = "Removing the log level of the root logger is not allowed";
-                return Err(request(text.to_owned()));
+                return Err(invalid_request(text.to_owned()));
             }
             None
         }
@@ -120,23 +138,23 @@ fn change(loggers: &Loggers, config: &AlterableConfig) -> Result<Change, ApiErro
     Ok(Change { logger, level })
 }
 
-fn level(logger: &str, name: Option<&str>) -> Result<Level, ApiError> {
+fn parse_level(logger: &str, name: Option<&str>) -> Result<Level, ApiError> {
     let level = name.and_then(Level::settable);
     level.ok_or_else(|| {
         let name = name.unwrap_or("null");
         let names = Level::SETTABLE.map(Level::name).join(", ");
-        invalid(format!(
+        invalid_config(format!(
             "Cannot set the log level of {logger} to {name} as it is not a supported log level. \
              Valid log levels are {names}"
         ))
     })
 }
 
-fn invalid(message: String) -> ApiError {
+fn invalid_config(message: String) -> ApiError {
     ApiError::new(ErrorCode::InvalidConfig, message)
 }
 
-fn request(message: String) -> ApiError {
+fn invalid_request(message: String) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, message)
 }
 

@@ -1,50 +1,57 @@
-//! `min.insync.replicas` as the brokers find it: on the topic, else among the dynamic values of the
-//! partition's leader, else among those of the cluster, else in the leader's file.
+//! The effective `min.insync.replicas`, as a broker resolves it. The topic's config comes first,
+//! then the dynamic config of the partition's leader, then the cluster default, and last the
+//! leader's `server.properties`.
 
 use std::collections::BTreeMap;
 
 use super::topic::Layers;
 use crate::image::{ConfigMap, Image, Partition};
 
+/// The name of the config, both for a topic and for a broker.
 pub const KEY: &str = "min.insync.replicas";
 
-/// The values for topics that set none.
+/// The `min.insync.replicas` of the topics that do not set it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Defaults {
+    /// The dynamic default for all brokers.
     cluster: Option<usize>,
-    /// Only brokers that differ from `cluster`.
+    /// The dynamic values by broker id, only where they differ from the cluster default.
     brokers: BTreeMap<i32, usize>,
-    /// Stands for the brokers' files, which are not in the metadata.
+    /// The value that is assumed for the brokers' `server.properties`, which is not in the
+    /// metadata.
     assumed: usize,
-    /// Otherwise `assumed` is only Kafka's default.
+    /// Whether a flag, this node's config or the brokers have supplied `assumed`. If not, `assumed`
+    /// is only Kafka's default.
     is_stated: bool,
 }
 
-/// The setting of one topic.
+/// The `min.insync.replicas` of one topic.
 #[derive(Clone, Copy)]
 pub struct MinIsr<'a> {
-    /// Set on the topic itself.
+    /// The value in the topic's config, which overrides all defaults.
     pub own: Option<usize>,
     defaults: &'a Defaults,
 }
 
-fn number(text: &str) -> Option<usize> {
+fn parse_count(text: &str) -> Option<usize> {
     text.trim().parse().ok()
 }
 
 impl Defaults {
-    /// `stated` is the value in the brokers' files, if a flag, the file of this node or the brokers
-    /// have given it.
+    /// Reads the dynamic defaults from the image. `stated` is the value in the brokers'
+    /// `server.properties`, if a flag, this node's config or the brokers have supplied it.
     pub fn new(image: &Image, stated: Option<usize>) -> Self {
-        let of = |broker| {
+        let dynamic_value = |broker| {
             let mut values = Layers::of_broker(image, broker).lookup(KEY);
-            values.find_map(|(_, text)| number(text))
+            values.find_map(|(_, text)| parse_count(text))
         };
-        let cluster = of(None);
+
+        let cluster = dynamic_value(None);
         let brokers = image.brokers().keys().filter_map(|id| {
-            let value = of(Some(*id)).filter(|it| Some(*it) != cluster)?;
+            let value = dynamic_value(Some(*id)).filter(|value| Some(*value) != cluster)?;
             Some((id.0, value))
         });
+
         Self {
             cluster,
             brokers: brokers.collect(),
@@ -53,40 +60,45 @@ impl Defaults {
         }
     }
 
-    /// Whether the value of a topic without its own is only a guess.
+    /// Whether the default is only a guess, because neither the metadata nor anyone else has
+    /// supplied it.
     pub const fn is_guessed(&self) -> bool {
         self.cluster.is_none() && !self.is_stated
     }
 
+    /// The value in the brokers' `server.properties`, if it was supplied.
     pub fn stated(&self) -> Option<usize> {
         self.is_stated.then_some(self.assumed)
     }
 
-    /// The value that counts where the metadata has none; `None` if it always has one.
+    /// The value that applies where the metadata has none. `None` if a cluster default covers all
+    /// topics.
     pub fn assumed(&self) -> Option<usize> {
         self.cluster.is_none().then_some(self.assumed)
     }
 
+    /// The `min.insync.replicas` of the topic with this name.
     pub fn of_topic(&self, image: &Image, topic: &str) -> MinIsr<'_> {
         self.with_config(image.topic_config(topic))
     }
 
-    /// For a topic with this configuration.
+    /// The `min.insync.replicas` of a topic with this config.
     pub fn with_config(&self, config: Option<&ConfigMap>) -> MinIsr<'_> {
-        let own = config.and_then(|it| it.get(KEY));
+        let topic_value = config.and_then(|config| config.get(KEY));
         MinIsr {
-            own: own.and_then(number),
+            own: topic_value.and_then(parse_count),
             defaults: self,
         }
     }
 }
 
 impl MinIsr<'_> {
-    /// `None` if the value is only assumed.
+    /// The effective value while this broker leads the partition. `None` if it could only be
+    /// guessed.
     pub fn known_on_leader(self, leader: i32) -> Option<usize> {
         let defaults = self.defaults;
-        let known = self.own.or_else(|| defaults.brokers.get(&leader).copied());
-        known.or(defaults.cluster).or_else(|| defaults.stated())
+        let specific = self.own.or_else(|| defaults.brokers.get(&leader).copied());
+        specific.or(defaults.cluster).or_else(|| defaults.stated())
     }
 
     /// How many replicas must be in sync for a write with `acks=all`.
@@ -94,13 +106,14 @@ impl MinIsr<'_> {
         self.needed_with(partition.leader(), partition.replicas().len())
     }
 
-    /// [`Self::needed`] with this leader and this number of replicas.
+    /// How many replicas a write with `acks=all` would need with this leader. Like a broker, it
+    /// caps the value at the replication factor.
     pub fn needed_with(self, leader: i32, replicas: usize) -> usize {
         let value = self.known_on_leader(leader);
         value.unwrap_or(self.defaults.assumed).min(replicas)
     }
 
-    /// For people.
+    /// Describes the value for an operator, with the brokers on which it differs.
     pub fn describe(self) -> String {
         let defaults = self.defaults;
         let common = match self.own.or(defaults.cluster) {
@@ -110,8 +123,14 @@ impl MinIsr<'_> {
                 defaults.assumed
             ),
         };
-        let brokers = defaults.brokers.iter().filter(|_| self.own.is_none());
-        let brokers = brokers.map(|(id, value)| format!("; {value} where broker {id} leads"));
-        common + &String::from_iter(brokers)
+        if self.own.is_some() {
+            return common;
+        }
+
+        let exceptions = defaults
+            .brokers
+            .iter()
+            .map(|(id, value)| format!("; {value} where broker {id} leads"));
+        common + &String::from_iter(exceptions)
     }
 }

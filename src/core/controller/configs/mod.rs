@@ -1,4 +1,5 @@
-//! Configurations of resources: validation, changes and descriptions.
+//! The dynamic configs of topics, brokers, groups and client metrics subscriptions: their
+//! validation, changes and descriptions.
 //!
 //! A request changes a resource as a whole: its operations are applied to the stored values, and
 //! the result must be valid. The controller validates topics, groups and client metrics

@@ -1,4 +1,5 @@
-//! kraftd's own dynamic keys. Brokers and Java's controller store them, and ignore them.
+//! The kraftd-specific dynamic configs. Brokers and the Java controller store them, but ignore
+//! them.
 
 use super::places::default;
 pub use super::places::{APART, PREFIX, is_apart, place, store};
@@ -9,7 +10,8 @@ use crate::keys::{
     BROKER_PARTITIONS_MAX, DEMOTED, LEADERSHIP, PARTITIONS_MAX, PROTECTED_TOPICS, SICK_ACTION,
 };
 
-/// The keys whose purpose fails while a Java controller leads.
+/// The configs that only a kraftd leader enforces, and that have no effect while a Java controller
+/// leads.
 pub const RULES: [&str; 5] = [
     DEMOTED,
     PROTECTED_TOPICS,
@@ -18,15 +20,19 @@ pub const RULES: [&str; 5] = [
     SICK_ACTION,
 ];
 
-/// `kraftd.leadership` of the node with these settings, and a different value in its file.
+/// The effective `kraftd.leadership` of this node, and the value in its `server.properties` if that
+/// differs.
 pub fn leadership<'a>(image: &'a Image, settings: &'a Settings) -> (&'a str, Option<&'a str>) {
     let mut values = Layers::usable(image, settings).lookup(LEADERSHIP);
-    let value = values.next().map_or("normal", |(_, it)| it.trim());
-    let in_file = settings.static_configs.get(LEADERSHIP).map(|it| it.trim());
-    (value, in_file.filter(|it| *it != value))
+    let effective = values.next().map_or("normal", |(_, value)| value.trim());
+    let static_value = settings
+        .static_configs
+        .get(LEADERSHIP)
+        .map(|value| value.trim());
+    (effective, static_value.filter(|value| *value != effective))
 }
 
-/// The default of all brokers, unchecked.
+/// The cluster default of a config as it is stored, even if the value is invalid.
 pub fn stored<'a>(image: &'a Image, key: &str) -> Option<&'a str> {
     default(image, key).map(str::trim)
 }

@@ -1,7 +1,8 @@
-//! Where the metadata has kraftd's own defaults.
+//! Where the metadata stores the cluster defaults of kraftd's configs.
 //!
-//! Brokers mask keys that they do not know, and `kafka-configs.sh` of Kafka 3.9 changes no resource
-//! with a masked key. So beside such brokers, the controller stores these defaults [`APART`].
+//! A broker masks the configs that it does not know, and `kafka-configs.sh` of Kafka 3.9 refuses to
+//! change a resource with a masked config. So while such brokers are registered, the controller
+//! stores these defaults under a placeholder broker, [`APART`].
 
 use std::sync::LazyLock;
 
@@ -11,69 +12,92 @@ use crate::keys::{self, LEADERSHIP, Mode};
 use crate::records::{ConfigRecord, Record, VersionedRecord};
 use crate::types::NodeId;
 
+/// The prefix of all kraftd-specific configs.
 pub const PREFIX: &str = "kraftd.";
 
-/// The configuration of a broker that does not exist. Java keeps it like that of a retired broker,
-/// and needs a number as its name. The id is in logs and snapshots, so it must not change.
+/// The config resource of a placeholder broker, which does not exist. The Java controller keeps it
+/// like that of a retired broker, and needs a number as its name. The id is in logs and snapshots,
+/// so it must not change.
 pub static APART: LazyLock<ConfigResource> =
     LazyLock::new(|| ConfigResource::broker(NodeId(i32::MAX)));
 
-/// The default of all brokers for any key. kraftd never leaves a key in both places, so the usual
-/// place then has the newer value, from Java's controller.
+/// The cluster default of any config. kraftd never leaves a config in both places. So if both have
+/// it, the Java controller has written the usual place later, and that value wins.
 pub(super) fn default<'a>(image: &'a Image, key: &str) -> Option<&'a str> {
     let usual = image.config(&ConfigResource::all_brokers());
     usual
-        .and_then(|it| it.get(key))
+        .and_then(|configs| configs.get(key))
         .or_else(|| apart(image, key))
 }
 
+/// The value of a kraftd config that is stored under the placeholder broker.
 pub(super) fn apart<'a>(image: &'a Image, key: &str) -> Option<&'a str> {
-    key.starts_with(PREFIX)
-        .then(|| image.config(&APART)?.get(key))?
+    if !key.starts_with(PREFIX) {
+        return None;
+    }
+    image.config(&APART)?.get(key)
 }
 
-/// The defaults of all brokers from both places.
+/// All cluster defaults: those in the usual place, and those under the placeholder broker.
 pub(super) fn defaults(image: &Image) -> impl Iterator<Item = (&str, &str)> {
     let usual = image.config(&ConfigResource::all_brokers());
-    let apart = image.config(&APART).into_iter().flat_map(|it| it.iter());
-    let apart = apart.filter(move |(key, _)| {
-        key.starts_with(PREFIX) && usual.is_none_or(|it| it.get(key).is_none())
+    let in_placeholder = image
+        .config(&APART)
+        .into_iter()
+        .flat_map(|configs| configs.iter());
+    let in_placeholder = in_placeholder.filter(move |(key, _)| {
+        key.starts_with(PREFIX) && usual.is_none_or(|configs| configs.get(key).is_none())
     });
-    usual.into_iter().flat_map(|it| it.iter()).chain(apart)
+    usual
+        .into_iter()
+        .flat_map(|configs| configs.iter())
+        .chain(in_placeholder)
 }
 
-/// Whether the next value of this default goes [`APART`]. Java's controller cannot remove a key
-/// there, which rules out `kraftd.leadership`: that key also counts while Java leads.
+/// Whether the next value of this cluster default is stored under the placeholder broker. The Java
+/// controller cannot remove a config there. That rules out `kraftd.leadership`, which also applies
+/// while a Java controller leads.
 pub fn is_apart(image: &Image, key: &str) -> bool {
     let is_movable = key.starts_with(PREFIX)
         && key != LEADERSHIP
-        && keys::find(key).is_some_and(|it| it.mode != Mode::ReadOnly);
+        && keys::find(key).is_some_and(|definition| definition.mode != Mode::ReadOnly);
     apart(image, key).is_some() || (is_movable && has_kafka_3(image))
 }
 
-/// The resource that gets the next value of this default.
+/// The config resource under which the next value of this cluster default is stored.
 pub fn place(image: &Image, key: &str) -> ConfigResource {
-    match is_apart(image, key) {
-        true => APART.clone(),
-        false => ConfigResource::all_brokers(),
+    if is_apart(image, key) {
+        APART.clone()
+    } else {
+        ConfigResource::all_brokers()
     }
 }
 
-/// The records that set or remove a default which the controller keeps for itself.
+/// Builds the records that set or remove a cluster default that the controller itself maintains.
+/// They also remove it from the other place.
 pub fn store(image: &Image, key: &str, value: Option<String>) -> Vec<VersionedRecord> {
-    let change = |resource: ConfigResource| {
-        let value = value.clone().filter(|_| resource == place(image, key));
-        let old = image.config(&resource).and_then(|it| it.get(key));
-        (old != value.as_deref()).then(|| ConfigRecord {
+    let target = place(image, key);
+    let mut records = Vec::new();
+
+    for resource in [APART.clone(), ConfigResource::all_brokers()] {
+        let new_value = if resource == target {
+            value.clone()
+        } else {
+            None
+        };
+        let old_value = image.config(&resource).and_then(|configs| configs.get(key));
+        if old_value == new_value.as_deref() {
+            continue;
+        }
+
+        let record = ConfigRecord {
             resource_type: keys::BROKER,
             resource_name: resource.name.to_string(),
             name: key.to_owned(),
-            value,
+            value: new_value,
             ..ConfigRecord::default()
-        })
-    };
-    let changes = [APART.clone(), ConfigResource::all_brokers()]
-        .into_iter()
-        .filter_map(change);
-    changes.map(|it| Record::Config(it).at(0)).collect()
+        };
+        records.push(Record::Config(record).at(0));
+    }
+    records
 }

@@ -1,6 +1,5 @@
-//! Policies for new topics and changed configurations, from rules in the configuration file. As the
-//! policy classes in Java, they are applied after the replicas are placed and after the new
-//! configuration is validated.
+//! Policies for new topics and changed configs, from rules in `server.properties`. Like Kafka's
+//! policy classes, they apply after the replicas are placed and the new configs are validated.
 
 use regex::Regex;
 
@@ -9,16 +8,17 @@ use crate::keys::pattern::{PatternError, whole};
 use crate::keys::policy::{AlterConfigRules, CreateTopicRules};
 use crate::types::{ApiError, ErrorCode};
 
-/// The rules of both policies.
+/// The rules that replace Kafka's `CreateTopicPolicy` and `AlterConfigPolicy`.
 #[derive(Clone, Debug, Default)]
 pub struct Policies {
     create_topic: CreateTopicRules,
     alter_config: AlterConfigRules,
-    name: Option<Regex>,
+    /// The compiled pattern that the whole name of a new topic must match.
+    name_regex: Option<Regex>,
 }
 
 impl Policies {
-    /// The policies with these rules.
+    /// Compiles the rules of both policies.
     ///
     /// # Errors
     /// If the name pattern is not a regular expression.
@@ -27,11 +27,11 @@ impl Policies {
         alter_config: AlterConfigRules,
     ) -> Result<Self, PatternError> {
         let pattern = create_topic.name_pattern.as_ref();
-        let name = pattern.map(|pattern| whole(pattern)).transpose()?;
+        let name_regex = pattern.map(|pattern| whole(pattern)).transpose()?;
         Ok(Self {
             create_topic,
             alter_config,
-            name,
+            name_regex,
         })
     }
 
@@ -44,13 +44,18 @@ impl Policies {
     ) -> Result<(), ApiError> {
         let rules = &self.create_topic;
         if let Some(pattern) = &rules.name_pattern
-            && !self.name.as_ref().is_some_and(|it| it.is_match(name))
+            && !self
+                .name_regex
+                .as_ref()
+                .is_some_and(|regex| regex.is_match(name))
         {
             return Err(violation(format!(
                 "Topic name '{name}' does not match {pattern}"
             )));
         }
-        let (partitions, replicas) = (partitions as u64, replicas as u64);
+
+        let partitions = partitions as u64;
+        let replicas = replicas as u64;
         for (what, value, min, max) in [
             ("partitions", partitions, None, rules.partitions_max),
             (
@@ -72,7 +77,7 @@ impl Policies {
         Ok(())
     }
 
-    /// Rejects changes that violate the policy; the value `None` deletes the key.
+    /// Rejects config changes that violate the policy. The value `None` deletes a config.
     pub(super) fn check_change(
         &self,
         resource: &ConfigResource,
@@ -82,13 +87,15 @@ impl Policies {
         if !rules.resources.contains(&resource.kind) {
             return Ok(());
         }
+
         for (key, value) in changes {
-            let known = rules.allowed_keys.as_ref();
-            if known.is_some_and(|allowed| !allowed.contains(key))
+            let allowed_keys = rules.allowed_keys.as_ref();
+            if allowed_keys.is_some_and(|allowed| !allowed.contains(key))
                 || rules.denied_keys.contains(key)
             {
                 return Err(violation(format!("{key} must not be changed")));
             }
+
             let range = rules.ranges.get(key);
             if let (Some(range), Some(value)) = (range, value)
                 && !range.allows(value)

@@ -17,28 +17,28 @@ use crate::records::{Record, VersionedRecord};
 use crate::types::java_order::as_hashed_in;
 use crate::types::{ApiError, ErrorCode};
 
-/// The quotas of users and client ids.
-const USER_KEYS: [(&str, Kind); 4] = [
-    ("producer_byte_rate", Kind::Long),
-    ("consumer_byte_rate", Kind::Long),
-    ("request_percentage", Kind::Double),
-    (MUTATION_RATE, Kind::Double),
+/// The quota keys of users and client ids, each with the type of its value.
+const USER_KEYS: [(&str, ValueType); 4] = [
+    ("producer_byte_rate", ValueType::Long),
+    ("consumer_byte_rate", ValueType::Long),
+    ("request_percentage", ValueType::Double),
+    (MUTATION_RATE, ValueType::Double),
 ];
-/// The quotas of addresses.
-const IP_KEYS: [(&str, Kind); 1] = [("connection_creation_rate", Kind::Int)];
+/// The quota keys of IP addresses, each with the type of its value.
+const IP_KEYS: [(&str, ValueType); 1] = [("connection_creation_rate", ValueType::Int)];
 
-/// The largest fraction that still counts as an integer, as in Java.
+/// The largest fractional part with which the Java controller still accepts a value as an integer.
 const FRACTION_MAX: f64 = 1e-6;
 
 #[derive(Clone, Copy, Debug)]
-enum Kind {
+enum ValueType {
     Int,
     Long,
     Double,
 }
 
-/// Handles AlterClientQuotas v0 and v1. Each entity succeeds or fails on its own. As in Java, the
-/// first entry of an entity is applied, and the error is that of the last one.
+/// Handles AlterClientQuotas v0 and v1. Each entity succeeds or fails on its own. If an entity
+/// occurs twice, its first entry is applied and it still gets an error, as in the Java controller.
 ///
 /// # Errors
 /// `POLICY_VIOLATION` if the request is too large.
@@ -48,24 +48,33 @@ pub(in crate::controller) fn decide(
 ) -> Result<Decision, ApiError> {
     let entries = &request.body.entries;
     check_item_limit(entries.iter().map(|entry| 1 + entry.ops.len()).sum())?;
+
     let mut records = Vec::new();
     let mut outcomes: IndexMap<QuotaEntity, Option<ApiError>> = IndexMap::new();
     for entry in entries {
-        let owned = |(kind, name): (&str, Option<&str>)| (kind.into(), name.map(Into::into));
-        let entity: QuotaEntity = parts(entry).into_iter().map(owned).collect();
+        let to_owned = |(kind, name): (&str, Option<&str>)| (kind.into(), name.map(Into::into));
+        let entity: QuotaEntity = entity_parts(entry).into_iter().map(to_owned).collect();
         let altered = match operations(entry) {
             Some(operations) if !outcomes.contains_key(&entity) => {
-                check_names(entry).and_then(|()| alter(view, request, &entity, &operations))
+                check_names(entry).and_then(|()| alter_entity(view, request, &entity, &operations))
             }
-            _ => Err(duplicate(entry)),
+            _ => Err(duplicate_error(entry)),
         };
-        let error = altered.map(|altered| records.extend(altered)).err();
+        let error = match altered {
+            Ok(new_records) => {
+                records.extend(new_records);
+                None
+            }
+            Err(error) => Some(error),
+        };
         outcomes.insert(entity, error);
         bounded(&records)?;
     }
+
     if request.body.validate_only {
         records.clear();
     }
+
     let entries = outcomes.into_iter().map(|(entity, error)| {
         let (code, message) = error_fields(error);
         let parts = entity.iter().map(|(kind, name)| {
@@ -82,15 +91,16 @@ pub(in crate::controller) fn decide(
     Ok(Decision::atomic(records, Reply::AlterClientQuotas(reply)))
 }
 
-/// The names of an entity by type. Java's order decides which of several errors is reported.
-fn parts(entry: &EntryData) -> IndexMap<&str, Option<&str>> {
+/// The names of an entity by entity type. They have the order of a Java `HashMap`, which decides
+/// which of several errors is reported.
+fn entity_parts(entry: &EntryData) -> IndexMap<&str, Option<&str>> {
     let parts = entry.entity.iter();
-    let parts = parts.map(|it| (it.entity_type.as_str(), it.entity_name.as_deref()));
+    let parts = parts.map(|part| (part.entity_type.as_str(), part.entity_name.as_deref()));
     as_hashed_in(entry.entity.len(), parts.collect())
 }
 
-/// The new values by key, also in Java's order, `None` to remove one. Returns `None` if a key
-/// occurs twice.
+/// The new quota values by key, in the order of a Java `HashMap`. The value `None` removes a quota.
+/// Returns `None` if a key occurs twice.
 fn operations(entry: &EntryData) -> Option<IndexMap<&str, Option<f64>>> {
     let operations = entry.ops.iter().map(|operation| {
         let value = (!operation.remove).then_some(operation.value);
@@ -100,14 +110,16 @@ fn operations(entry: &EntryData) -> Option<IndexMap<&str, Option<f64>>> {
     (operations.len() == entry.ops.len()).then_some(operations)
 }
 
-fn alter(
+/// Validates the operations on one entity, and builds a record for each quota that they change.
+fn alter_entity(
     view: &View<'_>,
     request: &AlterClientQuotas,
     entity: &QuotaEntity,
     operations: &IndexMap<&str, Option<f64>>,
 ) -> Result<Vec<VersionedRecord>, ApiError> {
-    let keys = keys_of(entity, &request.unknown_hosts)?;
+    let keys = allowed_keys(entity, &request.unknown_hosts)?;
     let current = view.image.quotas().get(entity);
+
     let mut records = Vec::new();
     for (&key, &value) in operations {
         let before = current.and_then(|values| values.get(key)).copied();
@@ -122,7 +134,7 @@ fn alter(
 }
 
 fn check_names(entry: &EntryData) -> Result<(), ApiError> {
-    let parts = parts(entry);
+    let parts = entity_parts(entry);
     if parts.is_empty() {
         return Err(invalid("Invalid empty client quota entity"));
     }
@@ -139,10 +151,12 @@ fn check_names(entry: &EntryData) -> Result<(), ApiError> {
     Ok(())
 }
 
-fn keys_of(
+/// The quota keys that this entity can have. Rejects an IP entity that is combined with another, or
+/// whose host does not resolve.
+fn allowed_keys(
     entity: &QuotaEntity,
     unknown_hosts: &BTreeSet<String>,
-) -> Result<&'static [(&'static str, Kind)], ApiError> {
+) -> Result<&'static [(&'static str, ValueType)], ApiError> {
     let Some(ip) = entity.get(IP) else {
         return Ok(&USER_KEYS);
     };
@@ -160,7 +174,7 @@ fn keys_of(
     }
 }
 
-fn check_value(keys: &[(&str, Kind)], key: &str, value: f64) -> Result<(), ApiError> {
+fn check_value(keys: &[(&str, ValueType)], key: &str, value: f64) -> Result<(), ApiError> {
     let Some((_, kind)) = keys.iter().find(|(known, _)| *known == key) else {
         return Err(invalid(format!("Invalid configuration key {key}")));
     };
@@ -170,15 +184,17 @@ fn check_value(keys: &[(&str, Kind)], key: &str, value: f64) -> Result<(), ApiEr
     if value <= 0.0 {
         return Err(invalid(format!("Quota {key} must be greater than 0")));
     }
-    let (max, name) = match kind {
-        Kind::Double => return Ok(()),
-        Kind::Int => (f64::from(i32::MAX), "an INT"),
-        // The double that is nearest to the largest i64.
-        Kind::Long => (9_223_372_036_854_775_807_f64, "a LONG"),
+
+    // The protocol carries every quota as a double, but some must be integers.
+    let (max, type_name) = match kind {
+        ValueType::Double => return Ok(()),
+        ValueType::Int => (f64::from(i32::MAX), "an INT"),
+        // This is the double that is nearest to the largest i64.
+        ValueType::Long => (9_223_372_036_854_775_807_f64, "a LONG"),
     };
     if value > max {
         return Err(invalid(format!(
-            "Proposed value for {key} is too large for {name}."
+            "Proposed value for {key} is too large for {type_name}."
         )));
     }
     if value % 1.0 > FRACTION_MAX {
@@ -191,9 +207,9 @@ fn invalid(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
-fn duplicate(entry: &EntryData) -> ApiError {
+fn duplicate_error(entry: &EntryData) -> ApiError {
     let part = |(kind, name): (_, Option<_>)| format!("{kind}={}", name.unwrap_or("null"));
-    let parts = Vec::from_iter(parts(entry).into_iter().map(part));
+    let parts = Vec::from_iter(entity_parts(entry).into_iter().map(part));
     invalid(format!(
         "Ignoring duplicate entity ClientQuotaEntity(entries={{{}}})",
         parts.join(", ")
@@ -216,7 +232,7 @@ mod tests {
             .with_entity(parts.map(|it| it.with_entity_name(None)).into());
         assert!(operations(&entry).unwrap().into_keys().eq(keys));
         let message = "Ignoring duplicate entity ClientQuotaEntity(entries={user=null, ip=null})";
-        assert_eq!(duplicate(&entry), invalid(message));
+        assert_eq!(duplicate_error(&entry), invalid(message));
         let parts = [USER, CLIENT_ID].map(|it| EntityData::default().with_entity_type(text(it)));
         let empty = entry.with_entity(parts.map(|it| it.with_entity_name(Some(text("")))).into());
         let message = "Empty client-id not supported";

@@ -5,20 +5,22 @@ use crate::image::{Broker, Image};
 use crate::keys::{self, BROKER, GROUP, Kind, Mode, Rule, TOPIC, former};
 use crate::types::features::{METADATA_VERSION, MetadataVersion};
 
+/// Whether the broker runs a release before 4.0, as the newest `metadata.version` that it supports
+/// shows.
 fn runs_kafka_3(broker: &Broker) -> bool {
     let range = broker.features.get(METADATA_VERSION);
     let newest = range.and_then(|(_, max)| MetadataVersion::from_level(*max));
-    newest.is_some_and(|it| it.release().starts_with("3."))
+    newest.is_some_and(|version| version.release().starts_with("3."))
 }
 
 /// Whether a registered broker runs a release before 4.0.
 pub fn has_kafka_3(image: &Image) -> bool {
-    image.brokers().values().any(|it| runs_kafka_3(it))
+    image.brokers().values().any(|broker| runs_kafka_3(broker))
 }
 
 /// Whether the cluster has brokers, and all run a release before 4.0.
 pub(super) fn has_only_kafka_3(image: &Image) -> bool {
-    has_kafka_3(image) && image.brokers().values().all(|it| runs_kafka_3(it))
+    has_kafka_3(image) && image.brokers().values().all(|broker| runs_kafka_3(broker))
 }
 
 /// Whether a config needs Kafka 4, and no broker runs that. After a rollback, the Java controller
@@ -32,22 +34,29 @@ pub(super) fn is_too_new(image: &Image, kind: i8, name: &str) -> bool {
     needs_kafka_4 && has_only_kafka_3(image)
 }
 
-/// Kafka's message if no broker can read this dynamic value of a broker's key. Brokers ignore such
-/// a value, and use that of their file or the default.
+/// Kafka's error message if no broker can parse this dynamic value of a broker config. Brokers
+/// would ignore the value, and use their `server.properties` or the default.
 pub fn why_unreadable(image: &Image, name: &str, value: &str) -> Option<String> {
-    let key = keys::find_former(BROKER, name).filter(|_| has_kafka_3(image));
-    let key = key.or_else(|| keys::find_prefixed(name))?;
+    let former_key = if has_kafka_3(image) {
+        keys::find_former(BROKER, name)
+    } else {
+        None
+    };
+    let key = former_key.or_else(|| keys::find_prefixed(name))?;
+
     // Only recent releases check the entries of such a list (KIP-1161).
-    let is_free = key.kind == Kind::List && matches!(key.rule, Rule::Any | Rule::NotEmpty);
-    // A broker resolves the variables of its providers first.
-    let is_checked = key.mode != Mode::ReadOnly && !is_free && !value.contains("${");
+    let is_unchecked_list =
+        key.kind == Kind::List && matches!(key.rule, Rule::Any | Rule::NotEmpty);
+    // A broker first resolves the `${...}` variables of its config providers, which the controller
+    // cannot do.
+    let is_checked = key.mode != Mode::ReadOnly && !is_unchecked_list && !value.contains("${");
     if !is_checked {
         return None;
     }
     key.read(value).err().map(|error| error.to_string())
 }
 
-/// Whether a request can set a value again that the metadata has had.
+/// Whether the controller would accept a request that restores this earlier value of a config.
 pub fn is_settable(image: &Image, kind: i8, name: &str, value: &str) -> bool {
     match kind {
         _ if is_too_new(image, kind, name) => false,

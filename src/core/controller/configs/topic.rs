@@ -1,33 +1,33 @@
-//! Topic configurations: effective values, and rules between several keys.
+//! Topic configs: their effective values, and the rules that involve several of them.
 
 use std::collections::BTreeMap;
 
 use super::dynamic::{Level, has_effect};
-use super::places;
 use super::releases::{has_only_kafka_3, is_too_new};
 use super::unknown::unknown_key;
+use super::{min_isr, places};
 use crate::controller::settings::Settings;
 use crate::image::{ConfigMap, ConfigResource, Image};
 use crate::keys::{self as keys, Key, TOPIC, TOPIC_KEYS, Value, ValueError, former, trim};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
-/// The source of a value.
+/// The layer from which the effective value of a config comes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// Set on the topic.
+    /// The config of the topic.
     Topic,
-    /// Set dynamically for this node.
+    /// The dynamic config of this node.
     Node,
-    /// Set dynamically for all brokers.
+    /// The dynamic default for all brokers.
     Cluster,
-    /// This node's file.
+    /// This node's `server.properties`.
     File,
-    /// The definition.
+    /// Kafka's built-in default.
     Default,
 }
 
 impl Source {
-    /// The number in responses (KIP-226).
+    /// The id of this config source in responses (KIP-226).
     #[must_use]
     pub const fn id(self) -> i8 {
         match self {
@@ -40,20 +40,20 @@ impl Source {
     }
 }
 
-/// A key with its effective value.
+/// A topic config with its effective value.
 #[derive(Clone, Debug)]
 pub struct Effective {
-    /// The key.
+    /// The config's name, type and default.
     pub definition: &'static Key,
-    /// The value as text.
+    /// The value as text, or `None` if no layer sets it and it has no default.
     pub value: Option<String>,
     /// The source of the value.
     pub source: Source,
 }
 
 impl Effective {
-    /// The value that a broker uses. For an invalid value of a server key that is the default: the
-    /// log can have any value for those.
+    /// The parsed value that a broker uses. The log can contain any value for a broker config, so
+    /// an invalid inherited value gives way to the default.
     ///
     /// # Errors
     /// The topic sets an invalid value.
@@ -65,6 +65,8 @@ impl Effective {
         if self.source == Source::Topic {
             return value.map(Some);
         }
+
+        // A broker treats every negative inherited retention time as unlimited.
         if self.definition.name == "retention.ms" && text.starts_with('-') {
             return Ok(Some(Value::Number(-1)));
         }
@@ -72,7 +74,8 @@ impl Effective {
     }
 }
 
-/// The three layers below a topic's own configuration.
+/// The three layers below a topic's config: a node's dynamic config, the cluster defaults, and
+/// `server.properties`.
 #[derive(Clone, Copy)]
 pub struct Layers<'a> {
     image: &'a Image,
@@ -83,9 +86,9 @@ pub struct Layers<'a> {
 }
 
 impl<'a> Layers<'a> {
-    /// The layers as they are stored. Kafka's controller uses them for elections, for the smallest
-    /// ISR and in responses of CreateTopics. The dynamic values are those for the id of the
-    /// *controller*, not of the brokers with the topic.
+    /// The layers as they are stored, with invalid values. The Java controller uses them for
+    /// elections, for `min.insync.replicas` and in CreateTopics responses. The node's layer is that
+    /// of the *controller*, not of the brokers with the topic.
     #[must_use]
     pub fn stored(image: &'a Image, settings: &'a Settings) -> Self {
         Self {
@@ -97,8 +100,8 @@ impl<'a> Layers<'a> {
         }
     }
 
-    /// The layers without dynamic values that have no effect on a node: the next layer counts for
-    /// those keys.
+    /// The layers without the dynamic values that a node ignores. For those configs, the next layer
+    /// applies.
     #[must_use]
     pub fn usable(image: &'a Image, settings: &'a Settings) -> Self {
         Self {
@@ -107,8 +110,8 @@ impl<'a> Layers<'a> {
         }
     }
 
-    /// What the metadata says about the defaults of a broker; with `None`, of those without dynamic
-    /// values of their own. The brokers' files are not in the metadata.
+    /// The dynamic layers of one broker, or with `None` only the cluster defaults. The brokers'
+    /// `server.properties` is not in the metadata, so that layer is empty.
     #[must_use]
     pub fn of_broker(image: &'a Image, broker: Option<NodeId>) -> Self {
         static NO_FILE: BTreeMap<String, String> = BTreeMap::new();
@@ -121,14 +124,16 @@ impl<'a> Layers<'a> {
         }
     }
 
-    /// The value of a server key in each layer that has it, in the order of precedence.
+    /// The value of a broker config in each layer that has it, in the order of precedence.
     pub fn lookup(self, name: &str) -> impl Iterator<Item = (Source, &'a str)> + use<'a> {
         let dynamic = |value: Option<&'a str>, level| {
             value.filter(|value| !self.skips_invalid || has_effect(name, value, level))
         };
+
         let [node, cluster] = [self.node, self.cluster].map(|map| map?.get(name));
         let cluster = cluster.or_else(|| places::apart(self.image, name));
         let file = self.file.get(name).map(String::as_str);
+
         [
             (Source::Node, dynamic(node, Level::Node)),
             (Source::Cluster, dynamic(cluster, Level::Cluster)),
@@ -138,19 +143,26 @@ impl<'a> Layers<'a> {
         .filter_map(|(source, value)| Some((source, value?)))
     }
 
-    pub(super) fn effective(self, definition: &'static Key, own: Option<&str>) -> Effective {
-        if let Some(value) = own {
+    /// The effective value of a topic config, given the value that the topic itself sets.
+    pub(super) fn effective(
+        self,
+        definition: &'static Key,
+        topic_value: Option<&str>,
+    ) -> Effective {
+        if let Some(value) = topic_value {
             return Effective {
                 definition,
                 value: Some(value.to_owned()),
                 source: Source::Topic,
             };
         }
-        // Each layer is searched for all server keys before the next one.
+
+        // The layer decides before the unit: dynamic `log.retention.hours` beats static
+        // `log.retention.ms`.
         for layer in [Source::Node, Source::Cluster, Source::File] {
             for name in definition.fallbacks {
-                let found = self.lookup(name).find(|(source, _)| *source == layer);
-                if let Some((source, value)) = found {
+                let in_layer = self.lookup(name).find(|(source, _)| *source == layer);
+                if let Some((source, value)) = in_layer {
                     return Effective {
                         definition,
                         value: Some(in_milliseconds(name, value)),
@@ -159,6 +171,7 @@ impl<'a> Layers<'a> {
                 }
             }
         }
+
         Effective {
             definition,
             value: definition.default.map(str::to_owned),
@@ -167,8 +180,8 @@ impl<'a> Layers<'a> {
     }
 }
 
-/// The value of a server key as that of its topic key. As in Java, hours and minutes that are no
-/// number count as 0.
+/// Converts the value of a broker config in hours or minutes to the topic config's milliseconds. As
+/// in Kafka, a value that is not a number counts as 0.
 fn in_milliseconds(name: &str, value: &str) -> String {
     match keys::factor(name) {
         1 => value.to_owned(),
@@ -179,34 +192,42 @@ fn in_milliseconds(name: &str, value: &str) -> String {
     }
 }
 
-/// The keys that describe a topic, in the order of their names; `own` returns the topic's values.
-pub(super) fn shown<'a>(own: impl Fn(&str) -> Option<&'a str>) -> Vec<&'static Key> {
+/// The configs that a description of a topic shows, sorted by name. `topic_value` returns the value
+/// that the topic sets for a config.
+pub(super) fn shown<'a>(topic_value: impl Fn(&str) -> Option<&'a str>) -> Vec<&'static Key> {
     let keys = TOPIC_KEYS.iter();
     let mut shown: Vec<&Key> = keys
-        .filter(|key| !key.internal || own(key.name).is_some())
+        .filter(|key| !key.internal || topic_value(key.name).is_some())
         .collect();
+
+    // A config that Kafka 4 has removed or changed is shown with its old definition while the topic
+    // sets it.
     for key in former::TOPIC_KEYS
         .iter()
-        .filter(|it| own(it.name).is_some())
+        .filter(|key| topic_value(key.name).is_some())
     {
-        shown.retain(|it| it.name != key.name);
+        shown.retain(|current| current.name != key.name);
         shown.push(key);
     }
+
     shown.sort_unstable_by_key(|key| key.name);
     shown
 }
 
-/// The effective value of every key of a topic in the order of their names; `own` returns the
-/// topic's values.
+/// The effective value of every config of a topic, sorted by name. `topic_value` returns the value
+/// that the topic sets for a config.
 #[must_use]
-pub fn effective<'a>(layers: Layers<'_>, own: impl Fn(&str) -> Option<&'a str>) -> Vec<Effective> {
-    let shown = shown(&own).into_iter();
+pub fn effective<'a>(
+    layers: Layers<'_>,
+    topic_value: impl Fn(&str) -> Option<&'a str>,
+) -> Vec<Effective> {
+    let shown = shown(&topic_value).into_iter();
     shown
-        .map(|key| layers.effective(key, own(key.name)))
+        .map(|key| layers.effective(key, topic_value(key.name)))
         .collect()
 }
 
-/// The effective value of one key of a topic that exists, as text.
+/// The effective value of one config of an existing topic, as text.
 #[must_use]
 pub fn effective_value(
     image: &Image,
@@ -214,13 +235,13 @@ pub fn effective_value(
     topic: &str,
     name: &str,
 ) -> Option<String> {
-    let own = image.topic_config(topic).and_then(|map| map.get(name));
+    let topic_value = image.topic_config(topic).and_then(|map| map.get(name));
     Layers::stored(image, settings)
-        .effective(keys::find_in(TOPIC, name)?, own)
+        .effective(keys::find_in(TOPIC, name)?, topic_value)
         .value
 }
 
-/// The effective value of one key for topics that do not set it, as text.
+/// The effective value of one config for the topics that do not set it, as text.
 #[must_use]
 pub fn cluster_value(image: &Image, settings: &Settings, name: &str) -> Option<String> {
     Layers::stored(image, settings)
@@ -228,83 +249,94 @@ pub fn cluster_value(image: &Image, settings: &Settings, name: &str) -> Option<S
         .value
 }
 
-/// `min.insync.replicas` for topics that do not set it. Values that are no number are skipped,
-/// where Java's controller fails.
+/// The `min.insync.replicas` of the topics that do not set it. A value that is not a number is
+/// skipped, while the Java controller fails on it.
 #[must_use]
 pub fn cluster_min_isr(image: &Image, settings: &Settings) -> usize {
     effective_min_isr(image, settings).map_or(1, |(.., number)| number)
 }
 
-/// The source, text and number of that value; `None` where it is not set.
+/// The source, the text and the number of the default `min.insync.replicas`. `None` if no layer
+/// sets it.
 pub(super) fn effective_min_isr<'a>(
     image: &'a Image,
     settings: &'a Settings,
 ) -> Option<(Source, &'a str, usize)> {
-    let mut values = Layers::stored(image, settings).lookup("min.insync.replicas");
+    let mut values = Layers::stored(image, settings).lookup(min_isr::KEY);
     values.find_map(|(source, value)| Some((source, value, stored_min_isr(value)?)))
 }
 
-/// The number of a stored `min.insync.replicas`. As in Java, one below the key's range counts as 0.
+/// Parses a stored `min.insync.replicas`. A negative value counts as 0, which has the same effect
+/// in the Java controller.
 pub(super) fn stored_min_isr(value: &str) -> Option<usize> {
     let number = value.trim().parse::<i32>().ok()?;
     Some(usize::try_from(number).unwrap_or(0))
 }
 
-/// `min.insync.replicas` of the file, or the default. It becomes the cluster's value when eligible
-/// leader replicas are enabled.
+/// The `min.insync.replicas` of this node's `server.properties`, or its default. It becomes the
+/// cluster default when ELR is enabled.
 #[must_use]
 pub fn static_min_isr(settings: &Settings) -> String {
-    let name = "min.insync.replicas";
-    let key = keys::find(name).expect("the table has the key");
-    let own = settings.static_configs.get(name);
-    let value = key.value_or_default(own.map(String::as_str));
+    let key = keys::find(min_isr::KEY).expect("the table has the key");
+    let text = settings.static_configs.get(min_isr::KEY);
+    let value = key.value_or_default(text.map(String::as_str));
     value.expect("the key has a default").to_string()
 }
 
-/// Checks the whole configuration of a topic. `before` is what is set on it now.
+/// Checks all `configs` that a topic has after a change. `before` has its configs before the
+/// change.
 ///
 /// # Errors
-/// `INVALID_CONFIG` with the sentence of the first violation.
+/// `INVALID_CONFIG` with the message of the first violation.
 pub(super) fn validate(
     image: &Image,
     settings: &Settings,
     before: Option<&ConfigMap>,
-    own: &BTreeMap<String, String>,
+    configs: &BTreeMap<String, String>,
 ) -> Result<(), ApiError> {
-    let former = |name: &str| keys::find_former(TOPIC, name).filter(|_| has_only_kafka_3(image));
+    // While all brokers run Kafka 3, its definitions of the configs apply.
+    let former_key = |name: &str| {
+        let key = keys::find_former(TOPIC, name)?;
+        has_only_kafka_3(image).then_some(key)
+    };
     let is_known = |name: &str| {
-        let key = keys::find_in(TOPIC, name).or_else(|| former(name));
+        let key = keys::find_in(TOPIC, name).or_else(|| former_key(name));
         key.is_some() && !is_too_new(image, TOPIC, name)
     };
-    if let Some(name) = unknown_key(own, is_known) {
+    if let Some(name) = unknown_key(configs, is_known) {
         return Err(invalid(format!("Unknown topic config name: {name}")));
     }
+
+    // The rules between configs apply to the effective values, including inherited ones.
     let layers = Layers::usable(image, settings);
     let mut values = BTreeMap::new();
-    let current = TOPIC_KEYS.iter().filter(|it| former(it.name).is_none());
-    for key in current.chain(own.keys().filter_map(|name| former(name))) {
-        let text = own.get(key.name).map(String::as_str);
+    let current = TOPIC_KEYS
+        .iter()
+        .filter(|key| former_key(key.name).is_none());
+    for key in current.chain(configs.keys().filter_map(|name| former_key(name))) {
+        let text = configs.get(key.name).map(String::as_str);
         let value = layers.effective(key, text).used()?;
         values.extend(value.map(|value| (key.name, value)));
     }
+
     let was_remote = before
         .and_then(|map| map.get("remote.storage.enable"))
         .is_some_and(|value| value.eq_ignore_ascii_case("true"));
-    let system_enabled = settings
+    let is_tiering_enabled = settings
         .static_configs
         .get(keys::REMOTE_STORAGE)
         .is_some_and(|value| trim(value).eq_ignore_ascii_case("true"));
-    Typed(&values).check(was_remote, system_enabled)
+    ParsedConfigs(&values).check(was_remote, is_tiering_enabled)
 }
 
 fn invalid(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidConfig, message)
 }
 
-/// The effective values of all keys.
-struct Typed<'a>(&'a BTreeMap<&'static str, Value>);
+/// The parsed effective value of each config of a topic, by name.
+struct ParsedConfigs<'a>(&'a BTreeMap<&'static str, Value>);
 
-impl Typed<'_> {
+impl ParsedConfigs<'_> {
     fn number(&self, name: &str) -> i64 {
         match self.0.get(name) {
             Some(Value::Number(number)) => *number,
@@ -316,17 +348,18 @@ impl Typed<'_> {
         self.0.get(name) == Some(&Value::Boolean(true))
     }
 
-    fn check(&self, was_remote: bool, system_enabled: bool) -> Result<(), ApiError> {
-        let min = self.number("min.compaction.lag.ms");
-        let max = self.number("max.compaction.lag.ms");
-        if min > max {
+    fn check(&self, was_remote: bool, is_tiering_enabled: bool) -> Result<(), ApiError> {
+        let min_lag = self.number("min.compaction.lag.ms");
+        let max_lag = self.number("max.compaction.lag.ms");
+        if min_lag > max_lag {
             return Err(invalid(format!(
-                "conflict topic config setting min.compaction.lag.ms ({min}) > \
-                 max.compaction.lag.ms ({max})"
+                "conflict topic config setting min.compaction.lag.ms ({min_lag}) > \
+                 max.compaction.lag.ms ({max_lag})"
             )));
         }
+
         if self.flag("remote.storage.enable") {
-            return self.check_remote(system_enabled);
+            return self.check_remote(is_tiering_enabled);
         }
         if was_remote && !self.flag("remote.log.delete.on.disable") {
             return Err(invalid(
@@ -340,10 +373,11 @@ impl Typed<'_> {
         Ok(())
     }
 
-    /// The rules of tiered storage (KIP-405).
-    fn check_remote(&self, system_enabled: bool) -> Result<(), ApiError> {
-        if !system_enabled {
-            // The response is Java's, which points to the wrong file.
+    /// Checks the rules of tiered storage (KIP-405).
+    fn check_remote(&self, is_tiering_enabled: bool) -> Result<(), ApiError> {
+        if !is_tiering_enabled {
+            // The response has Kafka's message, which blames the broker. So log which node lacks
+            // the config.
             tracing::info!(
                 "This controller's server.properties does not set \
                  remote.log.storage.system.enable=true"
@@ -353,23 +387,25 @@ impl Typed<'_> {
                  configured with remote log storage.",
             ));
         }
-        let deletes = matches!(
+
+        let is_delete_only = matches!(
             self.0.get("cleanup.policy"),
             Some(Value::List(policies)) if policies.is_empty() || *policies == ["delete"]
         );
-        if !deletes {
+        if !is_delete_only {
             return Err(invalid(
                 "Remote log storage only supports topics with cleanup.policy=delete or \
                  cleanup.policy being an empty list.",
             ));
         }
-        // Every negative size is "no limit", but only the time -1.
+
+        // Every negative size means "no limit", but of the times only -1 does.
         let bytes = self.number("retention.bytes");
-        self.check_local("local.retention.bytes", "retention.bytes", bytes > -1)?;
-        let time = self.number("retention.ms");
-        self.check_local("local.retention.ms", "retention.ms", time != -1)?;
-        self.check_lag("remote.copy.lag.bytes", "local.retention.bytes", bytes)?;
-        self.check_lag("remote.copy.lag.ms", "local.retention.ms", time)?;
+        self.check_local_retention("local.retention.bytes", "retention.bytes", bytes > -1)?;
+        let time_ms = self.number("retention.ms");
+        self.check_local_retention("local.retention.ms", "retention.ms", time_ms != -1)?;
+        self.check_copy_lag("remote.copy.lag.bytes", "local.retention.bytes", bytes)?;
+        self.check_copy_lag("remote.copy.lag.ms", "local.retention.ms", time_ms)?;
         if self.flag("remote.log.copy.disable") {
             self.check_copy_disabled("local.retention.bytes", "retention.bytes")?;
             self.check_copy_disabled("local.retention.ms", "retention.ms")?;
@@ -377,47 +413,57 @@ impl Typed<'_> {
         Ok(())
     }
 
-    /// Local retention must not exceed total retention; -2 stands for the same value.
-    fn check_local(&self, local: &str, total: &str, limited: bool) -> Result<(), ApiError> {
-        let kept = self.number(local);
+    /// Checks that the local retention does not exceed the total retention. A local value of -2
+    /// means "equal to the total", and -1 "no limit".
+    fn check_local_retention(
+        &self,
+        local: &str,
+        total: &str,
+        is_total_limited: bool,
+    ) -> Result<(), ApiError> {
+        let retention = self.number(local);
         let limit = self.number(total);
-        if !limited || kept == -2 {
+        if !is_total_limited || retention == -2 {
             return Ok(());
         }
-        if kept == -1 {
+
+        if retention == -1 {
             return Err(invalid(format!(
-                "Invalid value {kept} for configuration {local}: Value must not be -1 as {total} \
+                "Invalid value {retention} for configuration {local}: Value must not be -1 as {total} \
                  value is set as {limit}."
             )));
         }
-        if kept > limit {
+        if retention > limit {
             return Err(invalid(format!(
-                "Invalid value {kept} for configuration {local}: Value must not be more than \
+                "Invalid value {retention} for configuration {local}: Value must not be more than \
                  {total} property value: {limit}"
             )));
         }
         Ok(())
     }
 
-    /// Data must be copied before it is deleted locally.
-    fn check_lag(&self, lag: &str, local: &str, total: i64) -> Result<(), ApiError> {
-        let kept = match self.number(local) {
+    /// Checks that the lag of the remote copy lets data be copied before the local retention
+    /// deletes it.
+    fn check_copy_lag(&self, lag: &str, local: &str, total: i64) -> Result<(), ApiError> {
+        let retention = match self.number(local) {
             -2 => total,
-            kept => kept,
+            retention => retention,
         };
-        let waits = self.number(lag);
-        if waits > 0 && kept >= 0 && waits > kept {
+        let copy_lag = self.number(lag);
+        if copy_lag > 0 && retention >= 0 && copy_lag > retention {
             return Err(invalid(format!(
-                "Invalid value {waits} for configuration {lag}: Value must not exceed {local} \
-                 (effective value: {kept})"
+                "Invalid value {copy_lag} for configuration {lag}: Value must not exceed {local} \
+                 (effective value: {retention})"
             )));
         }
         Ok(())
     }
 
+    /// Checks that the local retention equals the total retention, because nothing is copied to the
+    /// remote storage.
     fn check_copy_disabled(&self, local: &str, total: &str) -> Result<(), ApiError> {
-        let kept = self.number(local);
-        if kept == -2 || kept == self.number(total) {
+        let retention = self.number(local);
+        if retention == -2 || retention == self.number(total) {
             return Ok(());
         }
         Err(invalid(format!(

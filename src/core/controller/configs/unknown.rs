@@ -1,17 +1,18 @@
-//! Finds the unknown key that the error about a resource names.
+//! Picks the unknown config that a validation error names.
 
 use std::collections::BTreeMap;
 
 use crate::types::java_order::as_hashed;
 
-/// The unknown key that Java reports: the first in a `HashMap` of all keys.
+/// The unknown config that the Java controller would report: the first one in the order of a Java
+/// `HashMap`.
 pub(super) fn unknown_key(
     keys: &BTreeMap<String, String>,
-    known: impl Fn(&str) -> bool,
+    is_known: impl Fn(&str) -> bool,
 ) -> Option<&str> {
-    if keys.keys().all(|key| known(key)) {
+    if keys.keys().all(|key| is_known(key)) {
         return None;
     }
     let keys = as_hashed(keys.keys().map(|key| (key.as_str(), ())).collect());
-    keys.into_keys().find(|key| !known(key))
+    keys.into_keys().find(|key| !is_known(key))
 }

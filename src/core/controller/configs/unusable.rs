@@ -1,30 +1,28 @@
-//! Lists the stored BROKER configurations that have no effect on this node, for its log.
+//! Lists the dynamic broker configs that have no effect on this node, so that it can log a warning.
 
 use super::dynamic::{Level, kind_of, why_ignored};
-use super::topic;
+use super::{min_isr, topic};
 use crate::controller::settings::Settings;
 use crate::image::{ConfigResource, Image};
 use crate::keys::{self as keys, Kind};
 
-const MIN_ISR: &str = "min.insync.replicas";
-
-/// A stored configuration of this node, or of all nodes, that has no effect.
+/// A dynamic config of this node, or a cluster default, that has no effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unusable {
-    /// The key.
+    /// The name of the config.
     pub key: String,
-    /// The stored value; a mask for secrets.
+    /// The stored value, or a mask if it may be a secret.
     pub value: String,
-    /// True when it is set for all nodes, false when for this one.
+    /// Whether the config is a cluster default. If not, it is set for this node.
     pub of_all: bool,
-    /// The reason, as the end of a sentence.
+    /// Why the value is ignored, as a clause for a message.
     pub why: String,
-    /// The value that is used instead; `None` where there is none.
+    /// The value that applies in place of the stored one, if there is any.
     pub counts: Option<String>,
 }
 
-/// Every configuration of the node of `settings`, and of all nodes, without effect: first those of
-/// the node, each in the order of keys.
+/// All dynamic configs that have no effect on this node: first those of the node, then the cluster
+/// defaults, each sorted by name.
 pub fn unusable<'a>(
     image: &'a Image,
     settings: &'a Settings,
@@ -34,28 +32,33 @@ pub fn unusable<'a>(
         (Level::Node, image.config(&node)),
         (Level::Cluster, image.config(&ConfigResource::all_brokers())),
     ];
+
     layers.into_iter().flat_map(move |(level, map)| {
-        let set = map.into_iter().flat_map(|map| map.iter());
-        set.filter_map(move |(key, value)| {
+        let configs = map.into_iter().flat_map(|map| map.iter());
+        configs.filter_map(move |(key, value)| {
             let why = why_ignored(key, value, level)?;
-            let counts = used_value(image, settings, key);
-            if key == MIN_ISR && counts == topic::stored_min_isr(value).map(|it| it.to_string()) {
-                // Elections use it although it is out of range, as in Java.
+            let effective_value = used_value(image, settings, key);
+
+            // Like the Java controller, elections use a min.insync.replicas that is out of range,
+            // so it does have an effect.
+            let stored_min_isr = || topic::stored_min_isr(value).map(|count| count.to_string());
+            if key == min_isr::KEY && effective_value == stored_min_isr() {
                 return None;
             }
+
             Some(Unusable {
                 why,
-                counts,
+                counts: effective_value,
                 key: key.to_owned(),
-                value: shown(key, value).to_owned(),
+                value: masked(key, value).to_owned(),
                 of_all: level == Level::Cluster,
             })
         })
     })
 }
 
-/// The dynamic `min.insync.replicas` that elections use although it is below 1, as in Java, and
-/// whether it is set for all nodes.
+/// A dynamic `min.insync.replicas` below 1, which elections still use as in the Java controller,
+/// and whether it is a cluster default.
 #[must_use]
 pub fn min_isr_below_one<'a>(image: &'a Image, settings: &'a Settings) -> Option<(&'a str, bool)> {
     match topic::effective_min_isr(image, settings)? {
@@ -65,25 +68,27 @@ pub fn min_isr_below_one<'a>(image: &'a Image, settings: &'a Settings) -> Option
     }
 }
 
-/// The value that is used for a key with an invalid value in some layer.
+/// The value that this node uses for a config that has an invalid value in some layer.
 fn used_value(image: &Image, settings: &Settings, key: &str) -> Option<String> {
     match key {
-        // Elections use the stored layers: see `leaders`.
+        // Elections read this config and min.insync.replicas as stored, without skipping invalid
+        // values.
         "unclean.leader.election.enable" => {
             return topic::cluster_value(image, settings, key)
                 .map(|value| value.eq_ignore_ascii_case("true").to_string());
         }
-        MIN_ISR => return Some(topic::cluster_min_isr(image, settings).to_string()),
+        min_isr::KEY => return Some(topic::cluster_min_isr(image, settings).to_string()),
         _ => {}
     }
+
     let usable = topic::Layers::usable(image, settings).lookup(key).next();
     let default = || keys::find(key)?.default;
     let value = usable.map(|(_, value)| value).or_else(default);
-    value.map(|value| shown(key, value).to_owned())
+    value.map(|value| masked(key, value).to_owned())
 }
 
 /// Hides secrets, and values of unknown keys, which may be secrets.
-fn shown<'a>(key: &str, value: &'a str) -> &'a str {
+fn masked<'a>(key: &str, value: &'a str) -> &'a str {
     match kind_of(key) {
         None | Some(Kind::Password) => "[hidden]",
         Some(_) => value,
@@ -148,7 +153,7 @@ mod tests {
     fn min_isr_below_one_is_listed_only_where_another_value_is_used() {
         let mut world = World::with_brokers(&[]);
         let node = world.settings.node_id.to_string();
-        let file = (MIN_ISR.to_owned(), "2".to_owned());
+        let file = (min_isr::KEY.to_owned(), "2".to_owned());
         world.settings.static_configs.extend([file]);
         let listed = |world: &World| {
             let found = unusable(&world.image, &world.settings);
@@ -158,17 +163,17 @@ mod tests {
         };
         let pair = |value: &str, counts: &str| vec![(value.to_owned(), counts.to_owned())];
         for value in ["-1", "0"] {
-            world.config(configs::BROKER, "", MIN_ISR, value);
+            world.config(configs::BROKER, "", min_isr::KEY, value);
             assert_eq!(topic::cluster_min_isr(&world.image, &world.settings), 0);
             let below = min_isr_below_one(&world.image, &world.settings);
             assert_eq!(below, Some((value, true)));
             assert_eq!(listed(&world), [], "{value}");
         }
         // The value of the node takes precedence.
-        world.config(configs::BROKER, &node, MIN_ISR, "3");
+        world.config(configs::BROKER, &node, min_isr::KEY, "3");
         assert_eq!(listed(&world), pair("0", "3"));
         assert_eq!(min_isr_below_one(&world.image, &world.settings), None);
-        world.config(configs::BROKER, &node, MIN_ISR, "abc");
+        world.config(configs::BROKER, &node, min_isr::KEY, "abc");
         assert_eq!(listed(&world), pair("abc", "0"));
     }
 }

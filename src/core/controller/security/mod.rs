@@ -1,4 +1,4 @@
-//! Access control entries, SCRAM credentials and delegation tokens.
+//! ACLs, SCRAM credentials and delegation tokens.
 
 pub mod acls;
 pub mod authorize;

@@ -32,11 +32,19 @@ pub(in crate::controller) fn decide(
 ) -> Result<Decision, ApiError> {
     bounded_items(request.deletions.len() + request.upsertions.len())?;
     let is_supported = levels::metadata_version(view.image).supports_scram();
+
+    // Deletions are checked before upsertions.
     let mut users: IndexMap<&str, Result<Change<'_>, ApiError>> = IndexMap::new();
     let deletions = request.deletions.iter();
-    let deletions = deletions.map(|it| (it.name.as_str(), it.mechanism, None));
+    let deletions = deletions.map(|deletion| (deletion.name.as_str(), deletion.mechanism, None));
     let upsertions = request.upsertions.iter();
-    let upsertions = upsertions.map(|it| (it.name.as_str(), it.mechanism, Some(it)));
+    let upsertions = upsertions.map(|upsertion| {
+        (
+            upsertion.name.as_str(),
+            upsertion.mechanism,
+            Some(upsertion),
+        )
+    });
     for (name, mechanism, upsertion) in deletions.chain(upsertions) {
         let change = match users.get(name) {
             // The first error of a user is reported.
@@ -55,16 +63,26 @@ pub(in crate::controller) fn decide(
         };
         users.insert(name, change);
     }
+
     let mut records = Vec::new();
-    let results = users.into_iter().map(|(name, change)| {
-        let record = change.and_then(|change| change.record(name));
-        let (code, message) = error_fields(record.map(|record| records.push(record)).err());
-        altered::AlterUserScramCredentialsResult::default()
-            .with_user(text(name))
-            .with_error_code(code)
-            .with_error_message(message)
-    });
-    let results = results.collect();
+    let mut results = Vec::with_capacity(users.len());
+    for (name, change) in users {
+        let error = match change.and_then(|change| change.record(name)) {
+            Ok(record) => {
+                records.push(record);
+                None
+            }
+            Err(error) => Some(error),
+        };
+        let (code, message) = error_fields(error);
+        results.push(
+            altered::AlterUserScramCredentialsResult::default()
+                .with_user(text(name))
+                .with_error_code(code)
+                .with_error_message(message),
+        );
+    }
+
     bounded(&records)?;
     let reply = AlterUserScramCredentialsResponse::default().with_results(results);
     let reply = Reply::AlterUserScramCredentials(reply);
@@ -75,6 +93,7 @@ fn error(code: ErrorCode, message: &str) -> ApiError {
     ApiError::new(code, message)
 }
 
+/// Checks the user's name and the mechanism, and returns the mechanism.
 fn check_user(name: &str, mechanism: i8, is_supported: bool) -> Result<ScramMechanism, ApiError> {
     if !is_supported {
         let message = "The current metadata.version does not support SCRAM";
@@ -93,7 +112,7 @@ fn check_user(name: &str, mechanism: i8, is_supported: bool) -> Result<ScramMech
     ScramMechanism::of(mechanism).ok_or_else(unknown)
 }
 
-/// The deletion or (with an upsertion) the new value of a credential.
+/// A change of one SCRAM credential: its new value, or its deletion if there is no upsertion.
 struct Change<'a> {
     mechanism: ScramMechanism,
     upsertion: Option<&'a ScramCredentialUpsertion>,
@@ -107,10 +126,10 @@ impl Change<'_> {
                 ErrorCode::ResourceNotFound,
                 "Attempt to delete a user credential that does not exist",
             ),
-            Some(it) if it.iterations < ScramMechanism::ITERATIONS_MIN => {
+            Some(upsertion) if upsertion.iterations < ScramMechanism::ITERATIONS_MIN => {
                 (ErrorCode::UnacceptableCredential, "Too few iterations")
             }
-            Some(it) if it.iterations > ScramMechanism::ITERATIONS_MAX => {
+            Some(upsertion) if upsertion.iterations > ScramMechanism::ITERATIONS_MAX => {
                 (ErrorCode::UnacceptableCredential, "Too many iterations")
             }
             _ => return Ok(()),
@@ -119,7 +138,8 @@ impl Change<'_> {
     }
 
     fn record(&self, name: &str) -> Result<VersionedRecord, ApiError> {
-        let (name, mechanism) = (name.to_owned(), self.mechanism.id());
+        let name = name.to_owned();
+        let mechanism = self.mechanism.id();
         let Some(upsertion) = self.upsertion else {
             let record = RemoveUserScramCredentialRecord {
                 name,
@@ -128,11 +148,14 @@ impl Change<'_> {
             };
             return Ok(Record::RemoveUserScramCredential(record).at(0));
         };
+
         if upsertion.salted_password.is_empty() {
-            // Java fails with UNKNOWN_SERVER_ERROR.
+            // The Java controller fails here with UNKNOWN_SERVER_ERROR, which does not name the
+            // cause.
             let message = "The salted password must not be empty";
             return Err(error(ErrorCode::UnacceptableCredential, message));
         }
+
         let keys = self.mechanism.keys(&upsertion.salted_password);
         let record = UserScramCredentialRecord {
             name,
@@ -157,34 +180,38 @@ pub fn describe(
     request: &DescribeUserScramCredentialsRequest,
 ) -> Result<DescribeUserScramCredentialsResponse, ApiError> {
     let requested = request.users.as_deref().unwrap_or_default();
-    // `None` for users that the request names twice.
+    // A user that the request names twice has the value `None`.
     let mut users = unique_items(requested.iter().map(|user| (user.name.as_str(), ())));
     if requested.is_empty() {
         users.extend(image.scram().keys().map(|(name, _)| (&**name, Some(()))));
     }
+
     let mut size = ResponseSize::default();
-    let results = users.into_iter().map(|(name, once)| {
+    let results = users.into_iter().map(|(name, unique)| {
         size.add(response_size::bytes([name]))?;
         let result = DescribeUserScramCredentialsResult::default().with_user(text(name));
         let failed = |code: ErrorCode, message: &str| {
             let message = text(&format!("{message}: {name}"));
             (code.code(), Some(message), Vec::new())
         };
+
         let infos = Vec::from_iter(image.scram_of(name).map(|(mechanism, credential)| {
             CredentialInfo::default()
                 .with_mechanism(mechanism)
                 .with_iterations(credential.iterations)
         }));
-        let (code, message, infos) = match infos.is_empty() {
-            _ if once.is_none() => failed(
+        let (code, message, infos) = if unique.is_none() {
+            failed(
                 ErrorCode::DuplicateResource,
                 "Cannot describe SCRAM credentials for the same user twice in a single request",
-            ),
-            false => (0, None, infos),
-            true => failed(
+            )
+        } else if infos.is_empty() {
+            failed(
                 ErrorCode::ResourceNotFound,
                 "Attempt to describe a user credential that does not exist",
-            ),
+            )
+        } else {
+            (0, None, infos)
         };
         Ok(result
             .with_error_code(code)

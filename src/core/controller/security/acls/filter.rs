@@ -5,7 +5,7 @@ use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 
 use crate::image::Acl;
 
-/// A filter; `None` matches every text.
+/// An ACL filter. A name, principal or host of `None` matches every ACL.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Filter<'a> {
     resource_type: i8,
@@ -17,7 +17,7 @@ pub(super) struct Filter<'a> {
     permission_type: i8,
 }
 
-macro_rules! from {
+macro_rules! filter_from_request {
     ($request:ty) => {
         impl<'a> From<&'a $request> for Filter<'a> {
             fn from(filter: &'a $request) -> Self {
@@ -35,42 +35,47 @@ macro_rules! from {
     };
 }
 
-from!(DescribeAclsRequest);
-from!(DeleteAclsFilter);
+filter_from_request!(DescribeAclsRequest);
+filter_from_request!(DeleteAclsFilter);
 
 impl<'a> Filter<'a> {
-    /// The error message if the filter has an unknown value.
+    /// Kafka's error message if the filter has an enum value that Kafka does not know.
     pub(super) fn unknown(&self) -> Option<&'static str> {
         if [self.resource_type, self.pattern_type].contains(&UNKNOWN) {
             return Some("Unknown patternFilter.");
         }
-        let entry = [self.operation, self.permission_type].contains(&UNKNOWN);
-        entry.then_some("Unknown entryFilter.")
+        let has_unknown_entry = [self.operation, self.permission_type].contains(&UNKNOWN);
+        has_unknown_entry.then_some("Unknown entryFilter.")
     }
 
-    /// The type and name of the resource if entries of only one resource can match.
+    /// The type and the name of the resource, if only the ACLs of that one resource can match.
     pub(super) fn resource(&self) -> Option<(i8, &'a str)> {
-        let one = self.resource_type != ANY && self.pattern_type != MATCH;
-        self.resource_name
-            .filter(|_| one)
-            .map(|name| (self.resource_type, name))
+        // MATCH also finds the prefixed and wildcard ACLs that apply to the name.
+        if self.resource_type == ANY || self.pattern_type == MATCH {
+            return None;
+        }
+        self.resource_name.map(|name| (self.resource_type, name))
     }
 
     pub(super) fn matches(&self, acl: &Acl) -> bool {
-        let number = |wanted: i8, is: i8| wanted == ANY || wanted == is;
-        let text = |wanted: Option<&str>, is: &str| wanted.is_none_or(|wanted| wanted == is);
-        number(self.resource_type, acl.resource_type)
+        let code_matches = |wanted: i8, actual: i8| wanted == ANY || wanted == actual;
+        let text_matches =
+            |wanted: Option<&str>, actual: &str| wanted.is_none_or(|wanted| wanted == actual);
+        code_matches(self.resource_type, acl.resource_type)
             && self.matches_name(acl)
-            && text(self.principal, &acl.principal)
-            && text(self.host, &acl.host)
-            && number(self.operation, acl.operation)
-            && number(self.permission_type, acl.permission_type)
+            && text_matches(self.principal, &acl.principal)
+            && text_matches(self.host, &acl.host)
+            && code_matches(self.operation, acl.operation)
+            && code_matches(self.permission_type, acl.permission_type)
     }
 
     fn matches_name(&self, acl: &Acl) -> bool {
-        let same_pattern = self.pattern_type == acl.pattern_type;
+        let accepts_pattern_type = [ANY, MATCH, acl.pattern_type].contains(&self.pattern_type);
+        if !accepts_pattern_type {
+            return false;
+        }
+
         match self.resource_name {
-            _ if ![ANY, MATCH].contains(&self.pattern_type) && !same_pattern => false,
             None => true,
             Some(name) if self.pattern_type == MATCH => acl.is_about(name),
             Some(name) => name == acl.resource_name,
@@ -78,15 +83,16 @@ impl<'a> Filter<'a> {
     }
 }
 
-/// Replaces a number that Kafka's enumerations do not have.
+/// The code that replaces a value which Kafka's enums do not have.
 pub(super) const UNKNOWN: i8 = 0;
 
-/// In filters: matches every value.
+/// The code with which a filter matches every value.
 pub(super) const ANY: i8 = 1;
 
-/// In filters: matches every pattern that applies to the resource name.
+/// The pattern type with which a filter matches every ACL that applies to its resource name.
 pub(super) const MATCH: i8 = 2;
 
+// The highest code of each of Kafka's enums.
 pub(super) const RESOURCE_TYPE_MAX: i8 = 7;
 
 pub(super) const PATTERN_TYPE_MAX: i8 = 4;
@@ -95,7 +101,7 @@ pub(super) const OPERATION_MAX: i8 = 15;
 
 pub(super) const PERMISSION_TYPE_MAX: i8 = 3;
 
-/// The value of an enumeration, as Java reads it.
+/// The code of an enum as Kafka reads it: a code outside of its range becomes [`UNKNOWN`].
 pub(super) const fn known(number: i8, max: i8) -> i8 {
     if number < ANY || number > max {
         UNKNOWN

@@ -1,6 +1,6 @@
-//! Finds the entries that a filter matches. A request may have thousands of filters, and there may
-//! be thousands of entries: a filter with a resource name searches only the entries of that
-//! resource, and the total cost is limited because it blocks all other requests.
+//! Finds the ACLs that a filter matches. A request may have thousands of filters, and the cluster
+//! thousands of ACLs. So a filter with a resource name searches only the ACLs of that resource, and
+//! the total cost is limited, because the search blocks all other requests.
 
 use std::sync::Arc;
 
@@ -10,28 +10,35 @@ use crate::controller::too_large;
 use crate::image::{Acl, Acls};
 use crate::types::{ApiError, Uuid};
 
-/// Limit of entries that all filters of one request check: a tenth of a second.
+/// The maximum number of ACLs that the filters of one request may check, which takes about a tenth
+/// of a second.
 const CHECKS_MAX: usize = 10_000_000;
 
-/// The id of an entry, and the entry.
+/// An ACL with its id.
 type Entry<'a> = (&'a Uuid, &'a Arc<Acl>);
 
-/// The matching entries by id, at most one more than a request may delete.
+/// The matching ACLs, sorted by id. It stops at one more than a request may delete, which is enough
+/// to reject the request.
 pub(super) fn matching<'a>(acls: &'a Acls, filter: &Filter<'a>) -> Vec<Entry<'a>> {
-    let wanted = |(_, acl): &Entry<'_>| filter.matches(acl);
-    let most = RECORDS_PER_OPERATION_MAX + 1;
+    let is_match = |(_, acl): &Entry<'_>| filter.matches(acl);
+    let count_max = RECORDS_PER_OPERATION_MAX + 1;
     match filter.resource() {
         Some((kind, name)) => {
-            let named = acls.named(kind, name).filter(wanted);
-            let mut found: Vec<_> = named.take(most).collect();
-            found.sort_unstable_by_key(|(id, _)| **id);
-            found
+            let of_resource = acls.named(kind, name).filter(is_match);
+            let mut matches: Vec<_> = of_resource.take(count_max).collect();
+            matches.sort_unstable_by_key(|(id, _)| **id);
+            matches
         }
-        None => acls.by_id().iter().filter(wanted).take(most).collect(),
+        None => acls
+            .by_id()
+            .iter()
+            .filter(is_match)
+            .take(count_max)
+            .collect(),
     }
 }
 
-/// The matching entries by resource type and name.
+/// The matching ACLs, sorted by resource type and name.
 pub(super) fn in_order<'a>(acls: &'a Acls, filter: &Filter<'a>) -> impl Iterator<Item = &'a Acl> {
     let named = filter.resource().map(|(kind, name)| acls.named(kind, name));
     let all = named.is_none().then(|| acls.in_order());
@@ -40,22 +47,22 @@ pub(super) fn in_order<'a>(acls: &'a Acls, filter: &Filter<'a>) -> impl Iterator
     candidates.filter(|acl| filter.matches(acl))
 }
 
-/// Rejects filters that would check too many entries.
+/// Rejects filters that would check too many ACLs.
 ///
 /// # Errors
-/// `POLICY_VIOLATION`.
+/// `POLICY_VIOLATION` if they would check more than [`CHECKS_MAX`].
 pub(super) fn check_cost<'f>(
     acls: &'f Acls,
     filters: impl Iterator<Item = Filter<'f>>,
 ) -> Result<(), ApiError> {
-    let mut left = CHECKS_MAX;
+    let mut checks_left = CHECKS_MAX;
     for filter in filters {
-        let looks = match filter.resource() {
-            // The lookup of the resource costs at least one.
-            Some((kind, name)) => 1 + acls.named(kind, name).take(left).count(),
+        let checks = match filter.resource() {
+            // The lookup of the resource counts as one check, even if it finds no ACL.
+            Some((kind, name)) => 1 + acls.named(kind, name).take(checks_left).count(),
             None => acls.by_id().len(),
         };
-        left = left.checked_sub(looks).ok_or_else(too_large)?;
+        checks_left = checks_left.checked_sub(checks).ok_or_else(too_large)?;
     }
     Ok(())
 }
@@ -109,9 +116,9 @@ mod tests {
                 for pattern in 1..=4 {
                     let filter = filter(kind, name, pattern);
                     let filter = Filter::from(&filter);
-                    let found = matching(&all, &filter);
-                    let wanted = all.by_id().iter().filter(|(_, acl)| filter.matches(acl));
-                    assert_eq!(found, wanted.collect::<Vec<_>>(), "{filter:?}");
+                    let matches = matching(&all, &filter);
+                    let is_match = all.by_id().iter().filter(|(_, acl)| filter.matches(acl));
+                    assert_eq!(matches, is_match.collect::<Vec<_>>(), "{filter:?}");
                 }
             }
         }

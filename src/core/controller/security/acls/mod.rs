@@ -1,5 +1,5 @@
-//! CreateAcls, DeleteAcls, and DescribeAcls, which every controller answers from the published
-//! image (KIP-140, KIP-290, KIP-801, KIP-1276).
+//! CreateAcls, DeleteAcls and DescribeAcls (KIP-140, KIP-290, KIP-801, KIP-1276). Every controller
+//! answers DescribeAcls from its published image.
 
 mod filter;
 mod lookup;
@@ -36,12 +36,13 @@ use crate::types::{ApiError, ErrorCode, Uuid};
 use filter::Filter;
 
 const CLUSTER_TYPE: i8 = 4;
-const NO_BLOCKS: &str = "CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.";
-/// Limit of entries in a DeleteAcls response. Each filter lists all entries that it matches, so
-/// there can be more than are deleted.
-const MATCHES_PER_ANSWER_MAX: usize = 10 * RECORDS_PER_OPERATION_MAX;
+const CIDR_UNSUPPORTED: &str =
+    "CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.";
+/// The maximum number of ACLs in a DeleteAcls response. Each filter lists all ACLs that it matches,
+/// so the response can have more than are deleted.
+const MATCHES_PER_RESPONSE_MAX: usize = 10 * RECORDS_PER_OPERATION_MAX;
 
-fn disabled() -> ApiError {
+fn no_authorizer() -> ApiError {
     ApiError::new(ErrorCode::SecurityDisabled, "No Authorizer is configured.")
 }
 
@@ -49,55 +50,63 @@ fn invalid(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
-/// Handles CreateAcls v1 to v3. Each entry succeeds or fails on its own; an existing one succeeds
-/// without a record.
+/// Handles CreateAcls v1 to v3. Each ACL succeeds or fails on its own. An ACL that already exists
+/// succeeds without a record.
 ///
 /// # Errors
-/// `SECURITY_DISABLED` without an authorizer; `UNKNOWN_SERVER_ERROR`, as in Java, if an entry has a
-/// value that is valid only in filters; `POLICY_VIOLATION` if there are too many entries.
+/// `SECURITY_DISABLED` without an authorizer. `UNKNOWN_SERVER_ERROR`, as from the Java controller,
+/// if an ACL has a value that is valid only in filters. `POLICY_VIOLATION` if there are too many
+/// ACLs.
 pub(in crate::controller) fn create(
     view: &View<'_>,
     soft: &mut SoftState,
     request: &km::CreateAclsRequest,
 ) -> Result<Decision, ApiError> {
     if view.settings.authorizer.is_none() {
-        return Err(disabled());
+        return Err(no_authorizer());
     }
     check_item_limit(request.creations.len())?;
     if request.creations.iter().any(is_only_for_filters) {
         return Err(ErrorCode::UnknownServerError.into());
     }
+
     let checked: Vec<Result<Acl, ApiError>> = request.creations.iter().map(check_name).collect();
-    let blocks = levels::metadata_version(view.image).cidr_acls();
+    let supports_cidr = levels::metadata_version(view.image).cidr_acls();
+
     let mut records: Vec<VersionedRecord> = Vec::new();
     let mut added = IndexSet::new();
-    let mut ids = BTreeSet::new();
+    let mut new_ids = BTreeSet::new();
     let mut outcomes = Vec::with_capacity(checked.len());
-    let mut overflow = false;
+    let mut is_too_large = false;
     for acl in &checked {
-        outcomes.push(acl.as_ref().map_err(ApiError::clone).and_then(|acl| {
-            check(acl, blocks)?;
-            if !view.image.acls().contains(acl) && added.insert(acl) {
-                overflow |= records.len() == RECORDS_PER_OPERATION_MAX;
-                if !overflow {
-                    let record = acl.record(new_id(view, soft, &mut ids));
-                    records.push(Record::AccessControlEntry(record).at(0));
-                }
+        let valid_acl = acl.as_ref().map_err(ApiError::clone);
+        let valid_acl = valid_acl.and_then(|acl| check_acl(acl, supports_cidr).map(|()| acl));
+        if let Ok(acl) = valid_acl
+            && !view.image.acls().contains(acl)
+            && added.insert(acl)
+        {
+            is_too_large |= records.len() == RECORDS_PER_OPERATION_MAX;
+            if !is_too_large {
+                let record = acl.record(new_id(view, soft, &mut new_ids));
+                records.push(Record::AccessControlEntry(record).at(0));
             }
-            Ok(())
-        }));
+        }
+        outcomes.push(valid_acl.map(|_| ()));
     }
-    if overflow {
-        // Entries with an invalid name keep their own error.
-        let all = checked.iter().map(|acl| match acl {
+
+    if is_too_large {
+        // No ACL is created. One with an invalid resource name keeps that error, because Kafka
+        // checks the names first.
+        let failures = checked.iter().map(|acl| match acl {
             Ok(_) => Err(too_large()),
             Err(error) => Err(error.clone()),
         });
-        outcomes = all.collect();
+        outcomes = failures.collect();
         records.clear();
     }
+
     let results = outcomes.into_iter().map(|outcome| match outcome {
-        // With an empty message, as in Java.
+        // A success has an empty message and not a null one, as from the Java controller.
         Ok(()) => AclCreationResult::default(),
         Err(error) => {
             let (code, message) = error_fields(Some(error));
@@ -110,22 +119,23 @@ pub(in crate::controller) fn create(
     Ok(Decision::atomic(records, Reply::CreateAcls(reply)))
 }
 
-fn new_id(view: &View<'_>, soft: &mut SoftState, ids: &mut BTreeSet<Uuid>) -> Uuid {
+/// Draws an id that neither a stored ACL nor another ACL of this request has.
+fn new_id(view: &View<'_>, soft: &mut SoftState, new_ids: &mut BTreeSet<Uuid>) -> Uuid {
     loop {
         let id = soft.rng.uuid();
-        if !view.image.acls().by_id().contains_key(&id) && ids.insert(id) {
+        if !view.image.acls().by_id().contains_key(&id) && new_ids.insert(id) {
             return id;
         }
     }
 }
 
-/// Whether Java fails to construct the entry.
+/// Whether the ACL has ANY or MATCH in a field. The Java controller fails to construct such an ACL.
 fn is_only_for_filters(acl: &AclCreation) -> bool {
     [acl.resource_type, acl.operation, acl.permission_type].contains(&ANY)
         || [ANY, MATCH].contains(&acl.resource_pattern_type)
 }
 
-/// The checks of Java's API layer.
+/// Checks the resource name, as Kafka's API layer does before its controller sees the ACL.
 fn check_name(acl: &AclCreation) -> Result<Acl, ApiError> {
     let name = acl.resource_name.as_str();
     if acl.resource_type == CLUSTER_TYPE && name != CLUSTER {
@@ -136,6 +146,7 @@ fn check_name(acl: &AclCreation) -> Result<Acl, ApiError> {
     if name.is_empty() {
         return Err(invalid("Invalid empty resource name"));
     }
+
     Ok(Acl {
         resource_type: known(acl.resource_type, RESOURCE_TYPE_MAX),
         resource_name: name.to_owned(),
@@ -147,18 +158,19 @@ fn check_name(acl: &AclCreation) -> Result<Acl, ApiError> {
     })
 }
 
-/// The checks of Java's controller, in its order.
-fn check(acl: &Acl, blocks: bool) -> Result<(), ApiError> {
-    for (what, number, name) in [
+/// Checks the ACL's fields in the order of the Java controller.
+fn check_acl(acl: &Acl, supports_cidr: bool) -> Result<(), ApiError> {
+    for (field, number, name) in [
         ("resourceType", acl.resource_type, type_name as fn(i8) -> _),
         ("patternType", acl.pattern_type, pattern_name),
         ("operation", acl.operation, operation_name),
         ("permissionType", acl.permission_type, permission_name),
     ] {
         if number == UNKNOWN {
-            return Err(invalid(format!("Invalid {what} {}", name(number))));
+            return Err(invalid(format!("Invalid {field} {}", name(number))));
         }
     }
+
     if !acl.principal.contains(':') {
         return Err(invalid(format!(
             "Could not parse principal from `{}` (no colon is present separating the principal \
@@ -166,18 +178,21 @@ fn check(acl: &Acl, blocks: bool) -> Result<(), ApiError> {
             acl.principal
         )));
     }
-    check_host(&acl.host, blocks)
+    check_host(&acl.host, supports_cidr)
 }
 
-fn check_host(host: &str, blocks: bool) -> Result<(), ApiError> {
+fn check_host(host: &str, supports_cidr: bool) -> Result<(), ApiError> {
     if host.is_empty() {
         return Err(invalid("Host pattern cannot be null or empty"));
     }
     if !host.contains('/') {
         return Ok(());
     }
-    if !blocks {
-        return Err(ApiError::new(ErrorCode::UnsupportedVersion, NO_BLOCKS));
+    if !supports_cidr {
+        return Err(ApiError::new(
+            ErrorCode::UnsupportedVersion,
+            CIDR_UNSUPPORTED,
+        ));
     }
     match Block::parse(host) {
         Ok(_) => Ok(()),
@@ -185,24 +200,26 @@ fn check_host(host: &str, blocks: bool) -> Result<(), ApiError> {
     }
 }
 
-/// Handles DeleteAcls v1 to v3. All filters apply to the entries before the request, so each filter
-/// lists an entry that several of them match.
+/// Handles DeleteAcls v1 to v3. All filters apply to the ACLs from before the request. So if
+/// several filters match an ACL, each of them lists it.
 ///
 /// # Errors
-/// `SECURITY_DISABLED` without an authorizer, `INVALID_REQUEST` if too many entries would be
+/// `SECURITY_DISABLED` without an authorizer, `INVALID_REQUEST` if too many ACLs would be
 /// deleted, `POLICY_VIOLATION` if too many would have to be listed or searched.
 pub(in crate::controller) fn delete(
     view: &View<'_>,
     request: &km::DeleteAclsRequest,
 ) -> Result<Decision, ApiError> {
     if view.settings.authorizer.is_none() {
-        return Err(disabled());
+        return Err(no_authorizer());
     }
     check_item_limit(request.filters.len())?;
     let acls = view.image.acls();
     lookup::check_cost(acls, request.filters.iter().map(Filter::from))?;
+
     let mut deleted = BTreeSet::new();
-    let (mut matches, mut size) = (0, ResponseSize::default());
+    let mut match_count = 0;
+    let mut size = ResponseSize::default();
     let mut results = Vec::new();
     for filter in &request.filters {
         let filter = Filter::from(filter);
@@ -212,6 +229,7 @@ pub(in crate::controller) fn delete(
             results.push(result.with_error_message(Some(message.into())));
             continue;
         }
+
         let mut matching = Vec::new();
         for (id, acl) in lookup::matching(acls, &filter) {
             if deleted.len() >= RECORDS_PER_OPERATION_MAX {
@@ -220,8 +238,8 @@ pub(in crate::controller) fn delete(
                 ));
             }
             deleted.insert(*id);
-            matches += 1;
-            if matches > MATCHES_PER_ANSWER_MAX {
+            match_count += 1;
+            if match_count > MATCHES_PER_RESPONSE_MAX {
                 return Err(too_large());
             }
             size.add(acl.resource_name.len() + acl.principal.len() + acl.host.len())?;
@@ -229,6 +247,7 @@ pub(in crate::controller) fn delete(
         }
         results.push(result.with_matching_acls(matching));
     }
+
     let removal = |id| {
         let record = RemoveAccessControlEntryRecord {
             id,
@@ -253,7 +272,7 @@ fn matching_acl(acl: &Acl) -> DeleteAclsMatchingAcl {
         .with_permission_type(acl.permission_type)
 }
 
-/// Handles DescribeAcls v1 to v3: the matching entries by resource type and name.
+/// Handles DescribeAcls v1 to v3: returns the matching ACLs, grouped by resource.
 ///
 /// # Errors
 /// `SECURITY_DISABLED` without an authorizer, `POLICY_VIOLATION` if the response is too large.
@@ -266,6 +285,7 @@ pub fn describe(
         let message = "No Authorizer is configured on the broker";
         return Err(ApiError::new(ErrorCode::SecurityDisabled, message));
     }
+
     let filter = Filter::from(request);
     let mut resources: Vec<DescribeAclsResource> = Vec::new();
     let mut size = ResponseSize::default();
@@ -276,15 +296,18 @@ pub fn describe(
             .with_operation(acl.operation)
             .with_permission_type(acl.permission_type);
         size.add(response_size::bytes([acl.principal.as_str(), &acl.host]))?;
-        let is_same = |last: &&mut DescribeAclsResource| {
+
+        // The ACLs are sorted by resource, so only the last resource can be that of this ACL.
+        let is_same_resource = |last: &&mut DescribeAclsResource| {
             last.resource_type == acl.resource_type
                 && last.pattern_type == acl.pattern_type
                 && last.resource_name.as_str() == acl.resource_name
         };
-        if let Some(last) = resources.last_mut().filter(is_same) {
+        if let Some(last) = resources.last_mut().filter(is_same_resource) {
             last.acls.push(entry);
             continue;
         }
+
         size.add(response_size::bytes([acl.resource_name.as_str()]))?;
         resources.push(
             DescribeAclsResource::default()

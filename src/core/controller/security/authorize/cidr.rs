@@ -1,17 +1,17 @@
-//! CIDR blocks in access control entries (KIP-1276): `10.0.0.0/8`, `2001:db8::/32`.
+//! CIDR blocks as the hosts of ACLs (KIP-1276), such as `10.0.0.0/8` or `2001:db8::/32`.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// A block of addresses.
+/// A CIDR block of IP addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Block {
-    /// Network and mask.
+    /// An IPv4 network address and its mask.
     V4(u32, u32),
-    /// Network and mask.
+    /// An IPv6 network address and its mask.
     V6(u128, u128),
 }
 
-/// Why a host pattern is not a CIDR block. The messages are Java's.
+/// Why a host pattern is not a CIDR block. The messages are those of the Java controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CidrError<'a> {
     #[error("Could not parse [{0}]")]
@@ -41,9 +41,12 @@ impl Block {
     fn parse_v4(text: &str) -> Result<Self, CidrError<'_>> {
         let malformed = CidrError::Malformed(text);
         let (address, length) = text.split_once('/').ok_or(malformed)?;
-        let numbers: Option<Vec<u32>> = address.split('.').map(|part| digits(part, 3)).collect();
+        let numbers: Option<Vec<u32>> = address
+            .split('.')
+            .map(|part| parse_digits(part, 3))
+            .collect();
         let numbers: [u32; 4] = numbers.ok_or(malformed)?.try_into().or(Err(malformed))?;
-        let length = digits(length, 2).ok_or(malformed)?;
+        let length = parse_digits(length, 2).ok_or(malformed)?;
 
         let mut network = 0;
         for number in numbers {
@@ -66,7 +69,7 @@ impl Block {
             return Err(CidrError::PrefixLengthOutOfRange(text));
         };
 
-        let network = v6(address).ok_or(CidrError::Malformed(address))?;
+        let network = parse_ipv6_address(address).ok_or(CidrError::Malformed(address))?;
         if network.to_ipv4_mapped().is_some() {
             return Err(CidrError::Ipv4Mapped(address));
         }
@@ -74,7 +77,7 @@ impl Block {
         Ok(Self::V6(network.to_bits() & mask, mask))
     }
 
-    /// Whether the address is in the block; never for 0.0.0.0.
+    /// Whether the address is in the block. The address 0.0.0.0 is in no block.
     pub(crate) fn contains(self, address: IpAddr) -> bool {
         match (self, address) {
             (Self::V4(network, mask), IpAddr::V4(address)) => {
@@ -86,9 +89,9 @@ impl Block {
     }
 }
 
-/// A number of 1 to `most` decimal digits.
-fn digits(text: &str, most: usize) -> Option<u32> {
-    let fits = (1..=most).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_digit());
+/// Parses a number of 1 to `most` decimal digits.
+fn parse_digits(text: &str, most: usize) -> Option<u32> {
+    let fits = (1..=most).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
     fits.then(|| text.parse().ok())?
 }
 
@@ -101,11 +104,13 @@ fn in_range(number: u32, most: u32) -> Result<u32, CidrError<'static>> {
 
 /// Parses an address as Java does: with or without brackets, and with an interface number, which is
 /// ignored.
-fn v6(text: &str) -> Option<Ipv6Addr> {
-    let inner = text.strip_prefix('[').and_then(|t| t.strip_suffix(']'));
+fn parse_ipv6_address(text: &str) -> Option<Ipv6Addr> {
+    let inner = text
+        .strip_prefix('[')
+        .and_then(|inner| inner.strip_suffix(']'));
     let inner = inner.unwrap_or(text);
     let address = match inner.split_once('%') {
-        Some((address, zone)) => digits(zone, 9).map(|_| address)?,
+        Some((address, zone)) => parse_digits(zone, 9).map(|_| address)?,
         None => inner,
     };
     address.parse().ok()

@@ -1,9 +1,8 @@
 //! Authorization of requests, as in Kafka's `StandardAuthorizer` (KIP-801).
 //!
-//! Super users may do everything. For other principals the committed access control entries of the
-//! resource decide: an entry that denies has priority over those that allow. Without a matching
-//! entry the operation is denied, unless the resource has no entries at all and
-//! `allow.everyone.if.no.acl.found` is set.
+//! Super users may do everything. For other principals, the committed ACLs of the resource decide,
+//! and a DENY has priority over an ALLOW. Without a matching ACL the operation is denied, unless
+//! the resource has no ACLs at all and `allow.everyone.if.no.acl.found` is set.
 
 pub(crate) mod cidr;
 mod names;
@@ -18,46 +17,33 @@ use cidr::Block;
 pub use crate::controller::settings::AuthorizerRules;
 pub use names::{operation_name, pattern_name, permission_name, resource_name};
 
-/// The target of the audit log.
+/// The logger of authorization decisions, which has Kafka's name.
 const AUDIT: &str = "kafka.authorizer.logger";
-/// In an entry: every principal, or every address.
+/// The name or host with which an ACL applies to every principal or every address.
 pub const WILDCARD: &str = "*";
-/// A permission type.
+/// The code of the permission type ALLOW.
 pub const ALLOW: i8 = 3;
-/// In an entry: every operation.
+/// The code of the operation ALL, with which an ACL applies to every operation.
 const ALL: i8 = 2;
 
 /// The name of the cluster resource.
 pub const CLUSTER: &str = "kafka-cluster";
 
-/// An operation on a resource, with the protocol's number.
+/// An ACL operation. The discriminants are the codes of Kafka's protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// 3
     Read = 3,
-    /// 4
     Write = 4,
-    /// 5
     Create = 5,
-    /// 6
     Delete = 6,
-    /// 7
     Alter = 7,
-    /// 8
     Describe = 8,
-    /// 9
     ClusterAction = 9,
-    /// 10
     DescribeConfigs = 10,
-    /// 11
     AlterConfigs = 11,
-    /// 12
     IdempotentWrite = 12,
-    /// 13
     CreateTokens = 13,
-    /// 14
     DescribeTokens = 14,
-    /// 15
     TwoPhaseCommit = 15,
 }
 
@@ -79,24 +65,24 @@ impl Operation {
         Self::TwoPhaseCommit,
     ];
 
-    /// The protocol's number.
+    /// The code of this operation in Kafka's protocol.
     #[must_use]
     pub const fn code(self) -> i8 {
         self as i8
     }
 
-    /// Whether an entry that allows `allowed` also allows this operation.
+    /// Whether an ACL that allows the operation with the code `allowed` implies this operation too.
     fn is_implied_by(self, allowed: i8) -> bool {
-        let implied: &[Self] = match self {
+        let implying: &[Self] = match self {
             Self::Describe => &[Self::Read, Self::Write, Self::Delete, Self::Alter],
             Self::DescribeConfigs => &[Self::AlterConfigs],
             _ => &[],
         };
-        implied.iter().any(|operation| operation.code() == allowed)
+        implying.iter().any(|operation| operation.code() == allowed)
     }
 }
 
-/// The resource of an operation.
+/// The resource on which a principal wants to perform an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resource<'a> {
     /// A topic by name.
@@ -114,7 +100,7 @@ pub enum Resource<'a> {
 }
 
 impl<'a> Resource<'a> {
-    /// The protocol's number for the type, and the name.
+    /// The code of the resource type in Kafka's protocol, and the resource's name.
     #[must_use]
     pub const fn parts(self) -> (i8, &'a str) {
         match self {
@@ -128,14 +114,14 @@ impl<'a> Resource<'a> {
     }
 }
 
-/// Which decisions are written to the audit log (others are logged at trace level).
+/// Which decisions the authorizer's logger reports. It logs the others only at level TRACE.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Audit {
-    /// All.
+    /// Report both an approval and a denial.
     Both,
-    /// Only an approval: after a denial, another permission is checked.
+    /// Report only an approval, because the caller checks another permission after a denial.
     Allowed,
-    /// None.
+    /// Report neither an approval nor a denial.
     Nothing,
 }
 
@@ -146,7 +132,7 @@ pub struct Requester<'a> {
     pub principal: &'a Principal,
     /// The client's address; `None` for this process itself, which may do everything.
     pub address: Option<IpAddr>,
-    /// The name of the request, for the log.
+    /// The name of the request's API, which the authorizer logs.
     pub request: &'a str,
 }
 
@@ -175,12 +161,17 @@ pub fn allows(
     let (Some(rules), Some(address)) = (rules, requester.address) else {
         return true;
     };
-    let (principal, (kind, name)) = (requester.principal, resource.parts());
+
+    let principal = requester.principal;
+    let (kind, name) = resource.parts();
     let host = Host::new(address);
-    let own = principal.to_string();
-    let entries = acls.about_for(kind, name, Some([&own, "User:*"]));
-    let reason = decide(rules, entries, principal, operation, |acl| host.is_in(acl));
-    log(requester, address, operation, resource, reason, audit);
+    let principal_text = principal.to_string();
+    let resource_acls = acls.about_for(kind, name, Some([&principal_text, "User:*"]));
+
+    let reason = decide(rules, resource_acls, principal, operation, |acl| {
+        host.is_in(acl)
+    });
+    log_decision(requester, address, operation, resource, reason, audit);
     reason.allows()
 }
 
@@ -195,20 +186,21 @@ impl AuthorizerRules {
 /// An authorization error with Kafka's message.
 #[must_use]
 pub fn denied(code: ErrorCode) -> ApiError {
-    let what = match code {
+    let resource_type = match code {
         ErrorCode::TopicAuthorizationFailed => "Topic",
         ErrorCode::GroupAuthorizationFailed => "Group",
         _ => "Cluster",
     };
-    ApiError::new(code, format!("{what} authorization failed."))
+    ApiError::new(code, format!("{resource_type} authorization failed."))
 }
 
-/// The rule that decided.
+/// The rule that has decided whether an operation is allowed.
 #[derive(Clone, Copy, Debug)]
 pub enum Reason<'a> {
     SuperUser,
+    /// This ACL matches, and allows or denies the operation.
     Entry(&'a Acl),
-    /// No entry matches; whether that allows the operation.
+    /// No ACL matches. The flag says whether the operation is allowed anyway.
     Default(bool),
 }
 
@@ -222,68 +214,82 @@ impl Reason<'_> {
     }
 }
 
-/// The decision by the `entries` of one resource. `is_from` tells whether the host of an entry is
-/// the client's.
+/// Decides an operation by the ACLs of its resource. `matches_host` tells whether an ACL applies to
+/// the client's address.
 pub fn decide<'a>(
     rules: &AuthorizerRules,
-    entries: impl Iterator<Item = &'a Acl>,
+    resource_acls: impl Iterator<Item = &'a Acl>,
     principal: &Principal,
     operation: Operation,
-    is_from: impl Fn(&Acl) -> bool,
+    matches_host: impl Fn(&Acl) -> bool,
 ) -> Reason<'a> {
     if rules.is_super(principal) {
         return Reason::SuperUser;
     }
-    let mut allowed = None;
-    let mut has_entries = false;
-    for acl in entries {
-        has_entries = true;
-        if !(is_for(acl, principal) && is_from(acl) && is_to(acl, operation)) {
+
+    let mut allowing_acl = None;
+    let mut has_acls = false;
+    for acl in resource_acls {
+        has_acls = true;
+        if !(is_for(acl, principal) && matches_host(acl) && is_to(acl, operation)) {
             continue;
         }
+        // One DENY overrides all ACLs that allow the operation.
         if acl.permission_type != ALLOW {
             return Reason::Entry(acl);
         }
-        allowed = Some(acl);
+        allowing_acl = Some(acl);
     }
-    match allowed {
+
+    match allowing_acl {
         Some(acl) => Reason::Entry(acl),
-        None => Reason::Default(!has_entries && rules.allow_everyone_if_no_acl_found),
+        None => Reason::Default(!has_acls && rules.allow_everyone_if_no_acl_found),
     }
 }
 
+/// Whether the ACL applies to this principal, by name or as `User:*`.
 pub fn is_for(acl: &Acl, principal: &Principal) -> bool {
-    // The name may contain more colons.
+    // Only the first colon ends the principal type: the name may contain more.
     acl.principal.split_once(':').is_some_and(|(kind, name)| {
         (kind == principal.kind && name == principal.name) || (kind == "User" && name == WILDCARD)
     })
 }
 
-/// The address of a client, also in the form of entries.
-pub struct Host(IpAddr, String);
+/// The address of a client, also as the text that an ACL would have.
+pub struct Host {
+    address: IpAddr,
+    text: String,
+}
 
 impl Host {
     pub fn new(address: IpAddr) -> Self {
         // An IPv6 socket shows IPv4 clients with mapped addresses.
         let address = address.to_canonical();
-        Self(address, host_text(address))
+        Self {
+            address,
+            text: host_text(address),
+        }
     }
 
+    /// Whether the ACL's host is this address, the wildcard, or a CIDR block with this address.
     pub fn is_in(&self, acl: &Acl) -> bool {
         let pattern = acl.host.as_str();
         pattern == WILDCARD
-            || pattern == self.1
-            || (pattern.contains('/') && Block::parse(pattern).is_ok_and(|it| it.contains(self.0)))
+            || pattern == self.text
+            || (pattern.contains('/')
+                && Block::parse(pattern).is_ok_and(|block| block.contains(self.address)))
     }
 }
 
+/// Whether the ACL applies to this operation. Only an ALLOW also covers the operations that it
+/// implies.
 pub fn is_to(acl: &Acl, operation: Operation) -> bool {
     acl.operation == ALL
         || acl.operation == operation.code()
         || (acl.permission_type == ALLOW && operation.is_implied_by(acl.operation))
 }
 
-/// The address as in access control entries: Java writes all eight parts of an IPv6 address.
+/// The address as an ACL has it. Java writes all eight parts of an IPv6 address, without `::`.
 fn host_text(address: IpAddr) -> String {
     match address {
         IpAddr::V4(v4) => v4.to_string(),
@@ -298,7 +304,7 @@ fn host_text(address: IpAddr) -> String {
     }
 }
 
-fn log(
+fn log_decision(
     requester: Requester<'_>,
     address: IpAddr,
     operation: Operation,
@@ -306,7 +312,7 @@ fn log(
     reason: Reason<'_>,
     audit: Audit,
 ) {
-    let text = || line(requester, address, (operation, resource), reason);
+    let text = || log_line(requester, address, (operation, resource), reason);
     // The macros build the text only if the level is enabled.
     match (reason.allows(), audit) {
         (false, Audit::Both) => tracing::info!(target: AUDIT, "{}", text()),
@@ -316,14 +322,14 @@ fn log(
 }
 
 /// The audit log line. Control characters in names are escaped, so that it is one line.
-fn line(
+fn log_line(
     requester: Requester<'_>,
     address: IpAddr,
     (operation, resource): (Operation, Resource<'_>),
     reason: Reason<'_>,
 ) -> String {
     let (resource_type, name) = resource.parts();
-    let is = if reason.allows() { "Allowed" } else { "Denied" };
+    let verdict = if reason.allows() { "Allowed" } else { "Denied" };
     let Requester {
         principal, request, ..
     } = requester;
@@ -331,8 +337,9 @@ fn line(
     let operation = operation_name(operation.code());
     let kind = names::resource_word(resource_type);
     let rule = rule_text(reason);
+
     let text = format!(
-        "Principal = {principal} is {is} operation = {operation} from host = {host} on resource = \
+        "Principal = {principal} is {verdict} operation = {operation} from host = {host} on resource = \
          {kind}:LITERAL:{name} for request = {request} with resourceRefCount = 1 based on rule \
          {rule}"
     );
@@ -359,8 +366,8 @@ fn rule_text(reason: Reason<'_>) -> String {
 }
 
 impl View<'_> {
-    /// Whether the sender of the request may perform `operation` on `resource`; see [`allows`]. The
-    /// committed entries decide.
+    /// Whether the sender of the request may perform `operation` on `resource`; see [`allows`].
+    /// Only committed ACLs count.
     #[must_use]
     pub fn allows(&self, context: &Context, operation: Operation, resource: Resource<'_>) -> bool {
         self.allows_with(context, operation, resource, Audit::Both)
@@ -375,7 +382,8 @@ impl View<'_> {
         resource: Resource<'_>,
         audit: Audit,
     ) -> bool {
-        let (rules, acls) = (self.settings.authorizer.as_ref(), self.committed.acls());
+        let rules = self.settings.authorizer.as_ref();
+        let acls = self.committed.acls();
         let requester = Requester::of(context);
         allows(rules, acls, requester, (operation, resource), audit)
     }
@@ -431,8 +439,8 @@ mod tests {
         let mut rules = AuthorizerRules::default();
         let mut acls = crate::image::Image::empty();
         let mut count = [0, 0];
-        for line in table.lines() {
-            let cells: Vec<&'static str> = line.split('\t').collect();
+        for log_line in table.lines() {
+            let cells: Vec<&'static str> = log_line.split('\t').collect();
             match cells[..] {
                 ["set", users, allow] => {
                     let users = users.split(';').map(str::trim);
@@ -467,7 +475,11 @@ mod tests {
                     let requester = requester(&principal, address);
                     let ours = allows(Some(&rules), acls.acls(), requester, access, Audit::Both);
                     let known = acls.acls().by_id();
-                    assert_eq!(ours, answer == "ALLOWED", "{line}\n{rules:?}\n{known:?}");
+                    assert_eq!(
+                        ours,
+                        answer == "ALLOWED",
+                        "{log_line}\n{rules:?}\n{known:?}"
+                    );
                     count[usize::from(ours)] += 1;
                 }
                 ["block", block, wrong] => {
@@ -479,9 +491,9 @@ mod tests {
                     let address: IpAddr = address.parse().unwrap();
                     let parsed = Block::parse(block);
                     let ours = parsed.is_ok_and(|block| block.contains(address.to_canonical()));
-                    assert_eq!(ours.to_string(), within, "{line}");
+                    assert_eq!(ours.to_string(), within, "{log_line}");
                 }
-                _ => panic!("{line}"),
+                _ => panic!("{log_line}"),
             }
         }
         assert!(count[0] > 1_000 && count[1] > 1_000, "{count:?}");
@@ -549,13 +561,13 @@ mod tests {
         ] {
             let address = "10.1.2.3".parse().unwrap();
             let access = (Operation::Read, Resource::Topic(forged));
-            let line = line(requester(&principal, "10.1.2.3"), address, access, reason);
-            assert!(!line.chars().any(char::is_control), "{line:?}");
+            let log_line = log_line(requester(&principal, "10.1.2.3"), address, access, reason);
+            assert!(!log_line.chars().any(char::is_control), "{log_line:?}");
             assert!(
-                line.starts_with("Principal = User:eve\\r\\nx is "),
-                "{line}"
+                log_line.starts_with("Principal = User:eve\\r\\nx is "),
+                "{log_line}"
             );
-            assert!(line.contains("Topic:LITERAL:t\\n[2026"), "{line}");
+            assert!(log_line.contains("Topic:LITERAL:t\\n[2026"), "{log_line}");
         }
     }
 }

@@ -1,8 +1,9 @@
-//! The names of the enumerations in access control entries.
+//! Kafka's names for the codes in an ACL.
 
-fn known(names: &[&'static str], number: i8) -> &'static str {
-    let at = usize::try_from(number).unwrap_or(0);
-    names.get(at).copied().unwrap_or(names[0])
+/// The name with this code as its index. An unknown code gets the first name.
+fn name_at(names: &[&'static str], number: i8) -> &'static str {
+    let index = usize::try_from(number).unwrap_or(0);
+    names.get(index).copied().unwrap_or(names[0])
 }
 
 const UNKNOWN: &str = "UNKNOWN";
@@ -19,10 +20,10 @@ pub fn resource_name(number: i8) -> &'static str {
         "DELEGATION_TOKEN",
         "USER",
     ];
-    known(&NAMES, number)
+    name_at(&NAMES, number)
 }
 
-/// The name of a resource type in Java's audit log.
+/// The name of a resource type as Kafka's authorizer logs it.
 pub(super) fn resource_word(number: i8) -> &'static str {
     const NAMES: [&str; 8] = [
         "Unknown",
@@ -34,12 +35,12 @@ pub(super) fn resource_word(number: i8) -> &'static str {
         "DelegationToken",
         "User",
     ];
-    known(&NAMES, number)
+    name_at(&NAMES, number)
 }
 
 /// The name of a pattern type.
 pub fn pattern_name(number: i8) -> &'static str {
-    known(&[UNKNOWN, "ANY", "MATCH", "LITERAL", "PREFIXED"], number)
+    name_at(&[UNKNOWN, "ANY", "MATCH", "LITERAL", "PREFIXED"], number)
 }
 
 /// The name of an operation.
@@ -62,10 +63,10 @@ pub fn operation_name(number: i8) -> &'static str {
         "DESCRIBE_TOKENS",
         "TWO_PHASE_COMMIT",
     ];
-    known(&NAMES, number)
+    name_at(&NAMES, number)
 }
 
 /// The name of a permission type.
 pub fn permission_name(number: i8) -> &'static str {
-    known(&[UNKNOWN, "ANY", "DENY", "ALLOW"], number)
+    name_at(&[UNKNOWN, "ANY", "DENY", "ALLOW"], number)
 }

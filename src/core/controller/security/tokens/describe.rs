@@ -1,5 +1,5 @@
-//! DescribeDelegationToken, which every controller answers from the published image. Java's
-//! controller advertises the API without a handler; these are the rules of its broker.
+//! DescribeDelegationToken, which every controller answers from the published image. The Java
+//! controller advertises this API but has no handler for it, so these are the rules of a broker.
 
 use std::collections::BTreeSet;
 
@@ -11,15 +11,15 @@ use kafka_protocol::messages::describe_delegation_token_response::{
 use kafka_protocol::messages::{DescribeDelegationTokenRequest, DescribeDelegationTokenResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::{hmacs, is, is_request_allowed};
+use super::{hmacs, is_principal, is_request_allowed};
 use crate::controller::response_size::{self, ResponseSize};
 use crate::controller::security::authorize::{Operation, Resource};
 use crate::controller::{Context, Settings, text};
 use crate::image::{DelegationToken, Image};
 use crate::types::{ApiError, ErrorCode, Principal};
 
-/// The tokens of the requested owners that the principal may see: its own, those that it may renew,
-/// and those that `allows` permits.
+/// Returns the tokens of the requested owners that the principal may see: those that it has
+/// requested, owns or may renew, and those that `allows` permits by ACL.
 ///
 /// # Errors
 /// `POLICY_VIOLATION` if the response is too large.
@@ -40,23 +40,29 @@ pub fn describe(
     let Some(secret) = &settings.tokens.secret else {
         return rejected(ErrorCode::DelegationTokenAuthDisabled);
     };
+
+    // Like a broker, match the requested owners against the requester and the renewers too.
     let owners = request.owners.as_ref();
     let owners: Option<BTreeSet<(&str, &str)>> =
-        owners.map(|owners| owners.iter().map(named).collect());
+        owners.map(|owners| owners.iter().map(type_and_name).collect());
     let is_visible = |id: &str, token: &DelegationToken| {
         let is_requested = |owners: &BTreeSet<(&str, &str)>| {
-            let mut concerned = [&token.requester, &token.owner]
+            let mut principals = [&token.requester, &token.owner]
                 .into_iter()
                 .chain(&token.renewers);
-            concerned.any(|text| text.split_once(':').is_some_and(|it| owners.contains(&it)))
+            principals.any(|text| {
+                text.split_once(':')
+                    .is_some_and(|principal| owners.contains(&principal))
+            })
         };
         if !owners.as_ref().is_none_or(is_requested) {
             return false;
         }
-        concerns(token, &context.principal)
+        is_party_to(token, &context.principal)
             || allows(Operation::Describe, Resource::DelegationToken(id))
             || allows(Operation::DescribeTokens, Resource::User(&token.owner))
     };
+
     let tokens = image.tokens().iter();
     let mut size = ResponseSize::default();
     let tokens = tokens
@@ -69,34 +75,35 @@ pub fn describe(
                 .map(|name| response_size::bytes([name.as_str()]));
             size.add(response_size::bytes(names) + renewers.sum::<usize>())?;
             let hmac = hmacs::hmac(secret, id).to_vec();
-            Ok(described(version, id, token, hmac))
+            Ok(describe_token(version, id, token, hmac))
         });
     let tokens = tokens.collect::<Result<_, ApiError>>()?;
     Ok(DescribeDelegationTokenResponse::default().with_tokens(tokens))
 }
 
-fn named(owner: &DescribeDelegationTokenOwner) -> (&str, &str) {
+fn type_and_name(owner: &DescribeDelegationTokenOwner) -> (&str, &str) {
     (&owner.principal_type, &owner.principal_name)
 }
 
 /// Whether the principal is the requester, the owner or a renewer of the token.
-fn concerns(token: &DelegationToken, principal: &Principal) -> bool {
-    is(&token.requester, principal) || super::may_renew(token, principal)
+fn is_party_to(token: &DelegationToken, principal: &Principal) -> bool {
+    is_principal(&token.requester, principal) || super::may_renew(token, principal)
 }
 
-fn described(
+fn describe_token(
     version: i16,
     id: &str,
     token: &DelegationToken,
     hmac: Vec<u8>,
 ) -> DescribedDelegationToken {
-    let (kind, name) = parts(&token.owner);
+    let (kind, name) = split_principal(&token.owner);
     let renewers = token.renewers.iter().map(|renewer| {
-        let (kind, name) = parts(renewer);
+        let (kind, name) = split_principal(renewer);
         DescribedDelegationTokenRenewer::default()
             .with_principal_type(kind)
             .with_principal_name(name)
     });
+
     let mut described = DescribedDelegationToken::default()
         .with_principal_type(kind)
         .with_principal_name(name)
@@ -106,16 +113,17 @@ fn described(
         .with_token_id(text(id))
         .with_hmac(Bytes::from(hmac))
         .with_renewers(renewers.collect());
+
     if version >= 3 {
-        let (kind, name) = parts(&token.requester);
+        let (kind, name) = split_principal(&token.requester);
         described.token_requester_principal_type = kind;
         described.token_requester_principal_name = name;
     }
     described
 }
 
-/// Splits `Type:name`.
-fn parts(principal: &str) -> (StrBytes, StrBytes) {
+/// Splits a principal of the form `Type:name` into its type and its name.
+fn split_principal(principal: &str) -> (StrBytes, StrBytes) {
     let (kind, name) = principal.split_once(':').unwrap_or(("", principal));
     (text(kind), text(name))
 }

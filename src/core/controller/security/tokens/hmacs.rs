@@ -11,10 +11,10 @@ use sha2::Sha512;
 use super::TokenSecret;
 use crate::image::{DelegationToken, OrderedMap};
 
-const BYTES: usize = 64;
+const HMAC_BYTES: usize = 64;
 
-/// HMAC-SHA-512 of the token id under the secret key.
-pub(super) fn hmac(secret: &TokenSecret, id: &str) -> [u8; BYTES] {
+/// Computes the HMAC-SHA-512 of the token id under the secret key.
+pub(super) fn hmac(secret: &TokenSecret, id: &str) -> [u8; HMAC_BYTES] {
     let mut mac =
         Hmac::<Sha512>::new_from_slice(secret.0.as_bytes()).expect("HMAC takes keys of any length");
     mac.update(id.as_bytes());
@@ -27,12 +27,12 @@ pub fn password(secret: &TokenSecret, id: &str) -> String {
     STANDARD.encode(hmac(secret, id))
 }
 
-/// The token ids by HMAC, updated when a request needs them.
+/// An index from HMAC to token id, which is updated only when a request needs it.
 #[derive(Default)]
 pub(super) struct Hmacs {
-    ids: BTreeMap<[u8; BYTES], String>,
-    /// The tokens at the last update.
-    known: Tokens,
+    ids: BTreeMap<[u8; HMAC_BYTES], String>,
+    /// The tokens that the index contained after its last update.
+    indexed: Tokens,
 }
 
 type Tokens = OrderedMap<String, Arc<DelegationToken>>;
@@ -46,7 +46,7 @@ impl Hmacs {
         tokens: &'a Tokens,
         hmac: &[u8],
     ) -> Option<(String, &'a DelegationToken)> {
-        let wanted = <[u8; BYTES]>::try_from(hmac).ok()?;
+        let wanted = <[u8; HMAC_BYTES]>::try_from(hmac).ok()?;
         if !self.ids.contains_key(&wanted) {
             self.update(secret, tokens);
         }
@@ -61,17 +61,19 @@ impl Hmacs {
             count += 1;
             hmac(secret, id)
         };
-        for (id, _) in self.known.unshared(tokens) {
+
+        // Only the chunks that the two maps do not share can hold a difference.
+        for (id, _) in self.indexed.unshared(tokens) {
             if !tokens.contains_key(id) {
                 self.ids.remove(&hmac_of(id));
             }
         }
-        for (id, _) in tokens.unshared(&self.known) {
-            if !self.known.contains_key(id) {
+        for (id, _) in tokens.unshared(&self.indexed) {
+            if !self.indexed.contains_key(id) {
                 self.ids.insert(hmac_of(id), id.clone());
             }
         }
-        self.known = tokens.clone();
+        self.indexed = tokens.clone();
         count
     }
 }
@@ -101,8 +103,8 @@ mod tests {
         let mut hmacs = Hmacs::default();
         assert_eq!(hmacs.update(&secret, &tokens), 1_000);
         assert_eq!(hmacs.update(&secret, &tokens), 0);
-        assert!(hmacs.find(&secret, &tokens, &[7; BYTES]).is_none());
-        assert_eq!(hmacs.known.unshared(&tokens).count(), 0);
+        assert!(hmacs.find(&secret, &tokens, &[7; HMAC_BYTES]).is_none());
+        assert_eq!(hmacs.indexed.unshared(&tokens).count(), 0);
 
         // One token is new, one is renewed (with the same HMAC), and one is deleted.
         let before = tokens.clone();

@@ -27,9 +27,9 @@ pub use hmacs::password;
 
 pub use crate::controller::settings::TokenSecret;
 
-/// Limit of tokens that one step removes.
+/// The maximum number of expired tokens that one step of the periodic check removes.
 const REMOVALS_MAX: usize = 1_000;
-/// Limit of tokens that one step checks.
+/// The maximum number of tokens that one step of the periodic check looks at.
 const CHECKS_MAX: usize = 10_000;
 /// The only type of principals that may renew a token.
 const USER: &str = "User";
@@ -47,7 +47,7 @@ fn is_request_allowed(context: &Context) -> bool {
 }
 
 /// The secret key, or the error code if tokens are disabled.
-fn enabled<'a>(view: &View<'a>) -> Result<&'a TokenSecret, ErrorCode> {
+fn secret_if_enabled<'a>(view: &View<'a>) -> Result<&'a TokenSecret, ErrorCode> {
     let Some(secret) = &view.settings.tokens.secret else {
         return Err(ErrorCode::DelegationTokenAuthDisabled);
     };
@@ -58,19 +58,23 @@ fn enabled<'a>(view: &View<'a>) -> Result<&'a TokenSecret, ErrorCode> {
 }
 
 /// Whether `text` (`Type:name`) is this principal.
-fn is(text: &str, principal: &Principal) -> bool {
+fn is_principal(text: &str, principal: &Principal) -> bool {
     text.split_once(':') == Some((&principal.kind, &principal.name))
 }
 
 fn may_renew(token: &DelegationToken, principal: &Principal) -> bool {
-    is(&token.owner, principal) || token.renewers.iter().any(|renewer| is(renewer, principal))
+    is_principal(&token.owner, principal)
+        || token
+            .renewers
+            .iter()
+            .any(|renewer| is_principal(renewer, principal))
 }
 
 fn is_expired(token: &DelegationToken, now: Timestamp) -> bool {
     token.max_at < now || token.expires_at < now
 }
 
-fn record_of(id: &str, token: &DelegationToken, expires_at: i64) -> VersionedRecord {
+fn token_record(id: &str, token: &DelegationToken, expires_at: i64) -> VersionedRecord {
     let record = DelegationTokenRecord {
         expiration_timestamp: expires_at,
         ..token.record(id)
@@ -78,7 +82,7 @@ fn record_of(id: &str, token: &DelegationToken, expires_at: i64) -> VersionedRec
     Record::DelegationToken(record).at(0)
 }
 
-fn removal_of(id: &str) -> VersionedRecord {
+fn removal_record(id: &str) -> VersionedRecord {
     let record = RemoveDelegationTokenRecord {
         token_id: id.to_owned(),
         ..RemoveDelegationTokenRecord::default()
@@ -86,8 +90,9 @@ fn removal_of(id: &str) -> VersionedRecord {
     Record::RemoveDelegationToken(record).at(0)
 }
 
-/// The response to a creation, with the timestamps (-1) of one that was rejected by the API layer.
-fn created_for(
+/// Builds a CreateDelegationToken response without a token. Its timestamps are -1, as when Kafka's
+/// API layer rejects the request.
+fn create_response(
     version: i16,
     owner: &Principal,
     requester: &Principal,
@@ -107,11 +112,12 @@ fn created_for(
     reply
 }
 
-/// The response to a creation that was rejected before it was processed.
+/// The response to a CreateDelegationToken request that was rejected before the controller
+/// processed it.
 #[must_use]
 pub fn refused_create(version: i16, code: ErrorCode) -> m::CreateDelegationTokenResponse {
     let anonymous = Principal::default();
-    created_for(version, &anonymous, &anonymous, code)
+    create_response(version, &anonymous, &anonymous, code)
 }
 
 /// The owner of the new token: the requested one, or the requester.
@@ -146,36 +152,49 @@ pub(in crate::controller) fn create(
 ) -> Result<Decision, ApiError> {
     let requester = &context.principal;
     let owner = owner_of(context, request)?;
-    let only = |reply| Ok(Decision::only(Reply::CreateDelegationToken(reply)));
-    let rejected = |code| only(created_for(version, &owner, requester, code));
+    let reply_only = |reply| Ok(Decision::only(Reply::CreateDelegationToken(reply)));
+    let rejected = |code| reply_only(create_response(version, &owner, requester, code));
+
+    // A token for another principal needs the permission CREATE_TOKENS on that user.
     if !is_request_allowed(context) {
         return rejected(ErrorCode::DelegationTokenRequestNotAllowed);
     }
-    let same = (&owner.kind, &owner.name) == (&requester.kind, &requester.name);
+    let is_for_requester = (&owner.kind, &owner.name) == (&requester.kind, &requester.name);
     let resource = owner.to_string();
-    if !same && !view.allows(context, Operation::CreateTokens, Resource::User(&resource)) {
+    if !is_for_requester
+        && !view.allows(context, Operation::CreateTokens, Resource::User(&resource))
+    {
         return rejected(ErrorCode::DelegationTokenAuthorizationFailed);
     }
-    // Java's controller returns 0 as timestamps, its API layer (above) -1.
+
+    // The checks above belong to Kafka's API layer, whose errors have the timestamps -1. Those
+    // below belong to its controller, whose errors have 0.
     let invalid = |code| {
-        only(
-            created_for(version, &owner, requester, code)
+        reply_only(
+            create_response(version, &owner, requester, code)
                 .with_issue_timestamp_ms(0)
                 .with_expiry_timestamp_ms(0)
                 .with_max_timestamp_ms(0),
         )
     };
-    let secret = match enabled(view) {
+    let secret = match secret_if_enabled(view) {
         Ok(secret) => secret,
         Err(code) => return invalid(code),
     };
     let renewers = &request.renewers;
-    if renewers.iter().any(|it| &*it.principal_type != USER) {
+    if renewers
+        .iter()
+        .any(|renewer| &*renewer.principal_type != USER)
+    {
         return invalid(ErrorCode::InvalidPrincipalType);
     }
+
     let now = view.now.wall.0;
     let settings = &view.settings.tokens;
-    let max_at = now.saturating_add(shorter(settings.max_lifetime_ms, request.max_lifetime_ms));
+    let max_at = now.saturating_add(capped_period_ms(
+        settings.max_lifetime_ms,
+        request.max_lifetime_ms,
+    ));
     let expires_at = max_at.min(now.saturating_add(settings.expiry_time_ms));
     let id = ids::base64url(soft.rng.uuid());
     let token = DelegationToken {
@@ -189,8 +208,9 @@ pub(in crate::controller) fn create(
         max_at: Timestamp(max_at),
         expires_at: Timestamp(expires_at),
     };
-    let records = vec![record_of(&id, &token, expires_at)];
-    let reply = created_for(version, &owner, requester, ErrorCode::None)
+
+    let records = vec![token_record(&id, &token, expires_at)];
+    let reply = create_response(version, &owner, requester, ErrorCode::None)
         .with_issue_timestamp_ms(now)
         .with_expiry_timestamp_ms(expires_at)
         .with_max_timestamp_ms(max_at)
@@ -200,19 +220,22 @@ pub(in crate::controller) fn create(
     Ok(Decision::atomic(records, reply))
 }
 
-/// The requested time (0 or less for the default), limited by the configured one.
-fn shorter(max_ms: i64, requested_ms: i64) -> i64 {
-    match requested_ms > 0 {
-        true => max_ms.min(requested_ms),
-        false => max_ms,
+/// The requested period, capped at the configured maximum. A request for 0 or less gets the
+/// maximum.
+fn capped_period_ms(max_ms: i64, requested_ms: i64) -> i64 {
+    if requested_ms > 0 {
+        max_ms.min(requested_ms)
+    } else {
+        max_ms
     }
 }
 
 /// Finds the token with this HMAC.
 ///
 /// # Errors
-/// The error code and the expiry timestamp of the response, which is -1 or 0 as in [`create`].
-fn find<'a>(
+/// The error code and the expiry timestamp for the response. That timestamp is -1 or 0 by the same
+/// rule as in [`create`].
+fn find_token<'a>(
     view: &View<'a>,
     soft: &mut SoftState,
     context: &Context,
@@ -221,10 +244,10 @@ fn find<'a>(
     if !is_request_allowed(context) {
         return Err((ErrorCode::DelegationTokenRequestNotAllowed, -1));
     }
-    let secret = enabled(view).map_err(|code| (code, 0))?;
+    let secret = secret_if_enabled(view).map_err(|code| (code, 0))?;
     let tokens = view.image.tokens();
-    let found = soft.tokens.hmacs.find(secret, tokens, hmac);
-    found.ok_or((ErrorCode::DelegationTokenNotFound, 0))
+    let token = soft.tokens.hmacs.find(secret, tokens, hmac);
+    token.ok_or((ErrorCode::DelegationTokenNotFound, 0))
 }
 
 /// Handles RenewDelegationToken.
@@ -241,8 +264,9 @@ pub(in crate::controller) fn renew(
                 .with_expiry_timestamp_ms(expires_at),
         )
     };
-    let (id, token) = match find(view, soft, context, &request.hmac) {
-        Ok(found) => found,
+
+    let (id, token) = match find_token(view, soft, context, &request.hmac) {
+        Ok(id_and_token) => id_and_token,
         Err((code, expires_at)) => return Decision::only(reply(code, expires_at)),
     };
     if is_expired(token, view.now.wall) {
@@ -251,9 +275,10 @@ pub(in crate::controller) fn renew(
     if !may_renew(token, &context.principal) {
         return Decision::only(reply(ErrorCode::DelegationTokenOwnerMismatch, 0));
     }
-    let period = shorter(view.settings.tokens.expiry_time_ms, request.renew_period_ms);
+
+    let period = capped_period_ms(view.settings.tokens.expiry_time_ms, request.renew_period_ms);
     let expires_at = token.max_at.0.min(view.now.wall.0.saturating_add(period));
-    let records = vec![record_of(&id, token, expires_at)];
+    let records = vec![token_record(&id, token, expires_at)];
     Decision::atomic(records, reply(ErrorCode::None, expires_at))
 }
 
@@ -271,28 +296,31 @@ pub(in crate::controller) fn expire(
                 .with_expiry_timestamp_ms(expires_at),
         )
     };
-    let (id, token) = match find(view, soft, context, &request.hmac) {
-        Ok(found) => found,
+
+    let (id, token) = match find_token(view, soft, context, &request.hmac) {
+        Ok(id_and_token) => id_and_token,
         Err((code, expires_at)) => return Decision::only(reply(code, expires_at)),
     };
     if !may_renew(token, &context.principal) {
         return Decision::only(reply(ErrorCode::DelegationTokenOwnerMismatch, 0));
     }
+
+    // A negative period deletes the token at once, even if it has already expired.
     let now = view.now.wall;
     if request.expiry_time_period_ms < 0 {
-        return Decision::atomic(vec![removal_of(&id)], reply(ErrorCode::None, now.0));
+        return Decision::atomic(vec![removal_record(&id)], reply(ErrorCode::None, now.0));
     }
     if is_expired(token, now) {
         return Decision::only(reply(ErrorCode::DelegationTokenExpired, 0));
     }
     let requested = now.0.saturating_add(request.expiry_time_period_ms);
     let expires_at = token.max_at.0.min(requested);
-    let records = vec![record_of(&id, token, expires_at)];
+    let records = vec![token_record(&id, token, expires_at)];
     Decision::atomic(records, reply(ErrorCode::None, expires_at))
 }
 
-/// Runs one step of the check: removes some of the expired tokens and sets the time of the next
-/// step.
+/// Runs one step of the periodic check for expired tokens: removes some of them, and schedules the
+/// next step.
 pub(in crate::controller) fn remove_expired(
     view: &View<'_>,
     soft: &mut SoftState,
@@ -300,11 +328,12 @@ pub(in crate::controller) fn remove_expired(
     let after = soft.tokens.after.take();
     let start = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
     let mut records = Vec::new();
-    let rest = view.image.tokens().range(start);
-    for (count, (id, token)) in (1..).zip(rest) {
+    let unchecked = view.image.tokens().range(start);
+
+    for (count, (id, token)) in (1..).zip(unchecked) {
         if is_expired(token, view.now.wall) {
             tracing::info!("Removing expired delegation token {id} of {}", token.owner);
-            records.push(removal_of(id));
+            records.push(removal_record(id));
         }
         if records.len() == REMOVALS_MAX || count == CHECKS_MAX {
             // The check stays due and continues after this token.
@@ -312,6 +341,7 @@ pub(in crate::controller) fn remove_expired(
             return records;
         }
     }
+
     let interval = view.settings.tokens.check_interval_ms;
     soft.tokens.due = view.now.instant.plus_ms(interval);
     records

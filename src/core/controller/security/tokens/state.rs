@@ -4,11 +4,11 @@ use super::hmacs::Hmacs;
 use crate::controller::Settings;
 use crate::types::Instant;
 
-/// The state of the active controller about tokens.
+/// The active controller's soft state for delegation tokens.
 pub struct Tokens {
     /// When the next check for expired tokens is due.
     pub(in crate::controller) due: Instant,
-    /// The last token id of an unfinished check.
+    /// The token id after which an unfinished check for expired tokens continues.
     pub(super) after: Option<String>,
     pub(super) hmacs: Hmacs,
 }
