@@ -1,4 +1,4 @@
-//! `kraftd apply`: gives one node its folder from `move` or `recover`.
+//! `kraftd apply`: installs on one node the folder that `move` or `recover` has written for it.
 //!
 //! All checks come before the first change. The command can be repeated, also after an
 //! interruption.
@@ -45,39 +45,53 @@ pub(in crate::cli) struct ApplyArgs {
     accept_loss: bool,
 }
 
-/// The node as it is now, with the file that it will have.
-struct Node<'a> {
+/// The node before the change, with the `server.properties` that it will have afterwards.
+struct TargetNode<'a> {
     id: NodeId,
+    /// The folder's `server.properties`, or else the node's current one.
     file: &'a NodeFile,
-    /// Its metadata log directory.
+    /// The node's metadata log directory.
     dir: PathBuf,
+    /// The `meta.properties` in that directory, or `None` if the directory is not formatted.
     identity: Option<MetaProperties>,
-    /// `None` if its log is missing or unreadable.
+    /// The metadata in the node's current log, or `None` if that log is missing or unreadable.
     past: Option<Past>,
 }
 
 pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
     let folder = Folder::read(&args.folder)?;
-    let present = args.config.exists().then(|| NodeFile::read(&args.config));
-    let present = present.transpose()?.map(NodeFile::resolved);
-    let node = Node::read(&folder, present.as_ref(), &args.config)?;
-    node.check_file(&folder)?;
+    let current_config = args.config.exists().then(|| NodeFile::read(&args.config));
+    let current_config = current_config.transpose()?.map(NodeFile::resolved);
+    let node = TargetNode::read(&folder, current_config.as_ref(), &args.config)?;
+
+    node.check_config(&folder)?;
     node.check_identity(&folder)?;
     let owner = node.owner()?;
 
     let is_in_use = node.dir.exists() && lock::is_held(&node.dir)?;
-    let has_log = node.has_log_of(&folder);
-    // The operator may have edited the file since the first time.
-    let keys = [ROLES, VOTERS, SERVERS];
-    let is_kept = |new: &NodeFile, old: &NodeFile| match has_log {
-        true => keys.iter().all(|key| old.get(key) == new.get(key)),
-        false => old.bytes() == new.bytes(),
-    };
-    let new = folder.file.as_ref();
-    let new = new.filter(|new| !present.as_ref().is_some_and(|old| is_kept(new, old)));
+    let has_new_log = node.has_log_from(&folder);
 
+    // Decide whether to replace `server.properties`. If an earlier run has installed the log, the
+    // operator may have edited the file since then, so only the quorum's configs are compared.
+    let quorum_configs = [ROLES, VOTERS, SERVERS];
+    let is_up_to_date = |new: &NodeFile, old: &NodeFile| {
+        if has_new_log {
+            quorum_configs
+                .iter()
+                .all(|key| old.get(key) == new.get(key))
+        } else {
+            old.bytes() == new.bytes()
+        }
+    };
+    let new_config = folder.file.as_ref().filter(|new| {
+        !current_config
+            .as_ref()
+            .is_some_and(|old| is_up_to_date(new, old))
+    });
+
+    // A repeated run succeeds even after the node has started, if nothing is left to change.
     let id = node.id;
-    if is_in_use && has_log && new.is_none() {
+    if is_in_use && has_new_log && new_config.is_none() {
         let line = format!(
             "Node {id} is already running with the metadata log from this folder. Nothing was \
              changed."
@@ -87,16 +101,21 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
     if is_in_use {
         bail!("{} is in use: stop node {id} first", node.dir.display());
     }
-    if !has_log {
+    if !has_new_log {
         risks::refuse_or_warn(node.risks(&folder), args.accept_loss)?;
     }
 
-    let file = new.map(|new| NewFile {
+    let file = new_config.map(|new| NewFile {
         bytes: new.bytes(),
-        has_new_secret: present.as_ref().is_some_and(|old| new.adds_secret_to(old)),
+        has_new_secret: current_config
+            .as_ref()
+            .is_some_and(|old| new.adds_secret_to(old)),
     });
     let mut lines = node.write(&folder, &args.config, file, owner)?;
-    let reverted = new.zip(present.as_ref()).map(|(new, old)| new.reverts(old));
+
+    let reverted = new_config
+        .zip(current_config.as_ref())
+        .map(|(new, old)| new.reverts(old));
     if let Some(keys) = reverted.filter(|keys| !keys.is_empty()) {
         lines.push(format!(
             "Warning: the old server.properties had different values for {}. Check these configs \
@@ -120,25 +139,27 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
     }))
 }
 
-impl<'a> Node<'a> {
+impl<'a> TargetNode<'a> {
+    /// Finds the node's log directory and reads it. Rejects a `server.properties` that does not
+    /// belong to the folder's node.
     fn read(
         folder: &'a Folder<'_>,
-        present: Option<&'a NodeFile>,
+        current_config: Option<&'a NodeFile>,
         path: &Path,
     ) -> anyhow::Result<Self> {
         let name = path.display();
         let file =
-            folder.file.as_ref().or(present).with_context(|| {
+            folder.file.as_ref().or(current_config).with_context(|| {
                 format!("{name} does not exist: pass the node's server.properties")
             })?;
         let id = file.id()?;
-        if let Some(other) = present
+        if let Some(other_id) = current_config
             .map(NodeFile::id)
             .transpose()?
-            .filter(|other| *other != id)
+            .filter(|other_id| *other_id != id)
         {
             bail!(
-                "{name} is the config of node {other}, but the folder is for node {id}: pass the \
+                "{name} is the config of node {other_id}, but the folder is for node {id}: pass the \
                  FOLDER and the server.properties of the same node. If {name} is a leftover that \
                  no node uses, move it away, and this command writes a new one"
             );
@@ -152,24 +173,31 @@ impl<'a> Node<'a> {
                 dir.display()
             );
         }
-        let is_own = |old: &NodeFile| old.is_broker() && old.directories() == file.directories();
-        if file.is_broker() && !present.is_some_and(is_own) {
+
+        // A broker keeps its partitions, so its log directories must stay the same.
+        let is_same_broker =
+            |old: &NodeFile| old.is_broker() && old.directories() == file.directories();
+        if file.is_broker() && !current_config.is_some_and(is_same_broker) {
             bail!(
                 "{name} is not the current config of broker {id}, whose log directory is {}: pass \
                  the server.properties that this broker starts with",
                 dir.display()
             );
         }
-        let mut above = dir.ancestors().skip(1);
-        if let Some(other) = above.find(|path| path.join(META_PROPERTIES_FILE).exists()) {
-            let (own, other) = (dir.display(), other.display());
+
+        let mut parents = dir.ancestors().skip(1);
+        if let Some(other) = parents.find(|path| path.join(META_PROPERTIES_FILE).exists()) {
+            let inner = dir.display();
+            let outer = other.display();
             bail!(
-                "{own} lies inside the log directory {other}: choose another metadata log \
+                "{inner} lies inside the log directory {outer}: choose another metadata log \
                  directory for this node"
             );
         }
 
         let identity = MetaProperties::read(&dir.join(META_PROPERTIES_FILE))?;
+
+        // An unreadable log is no reason to refuse: it may be what the recovery replaces.
         let load = || Origin::Files(dir.clone()).load(None, &mut phase("Reading"));
         let past = dir.join(PARTITION_DIR).exists().then(load).transpose();
         let past = past.unwrap_or_else(|why| {
@@ -187,17 +215,17 @@ impl<'a> Node<'a> {
         })
     }
 
-    /// The file must give the node the role that it has in the new quorum.
-    fn check_file(&self, folder: &Folder<'_>) -> anyhow::Result<()> {
+    /// Checks that `server.properties` gives the node the role and the voters of the new quorum.
+    fn check_config(&self, folder: &Folder<'_>) -> anyhow::Result<()> {
         let id = self.id;
         let name = self.file.path.display();
         let voters = Vec::from_iter(folder.quorum.voters.iter().map(|voter| voter.key.id));
         let is_voter = folder.voter(id).is_some();
         if is_voter != self.file.is_controller() {
-            let wanted = if is_voter { "add" } else { "remove" };
+            let action = if is_voter { "add" } else { "remove" };
             bail!(
                 "the new voters are {}, and {name} is the config of node {id}: pass another \
-                 server.properties, or {wanted} the controller role in {ROLES}",
+                 server.properties, or {action} the controller role in {ROLES}",
                 list(voters)
             );
         }
@@ -210,11 +238,12 @@ impl<'a> Node<'a> {
         }
 
         let listed = Vec::from_iter(self.file.static_voters().into_keys());
-        let has_reference = self
+        // A config provider's variable cannot be compared with the voters here.
+        let has_variable = self
             .file
             .get(VOTERS)
             .is_some_and(|text| text.contains("${"));
-        if folder.quorum.is_static() && listed != voters && !has_reference {
+        if folder.quorum.is_static() && listed != voters && !has_variable {
             bail!(
                 "list the new voters {} in {VOTERS} of {name} first",
                 list(voters)
@@ -229,10 +258,12 @@ impl<'a> Node<'a> {
         Ok(())
     }
 
+    /// Checks that the log directory belongs to this node and this cluster.
     fn check_identity(&self, folder: &Folder<'_>) -> anyhow::Result<()> {
         let id = self.id;
         let dir = self.dir.display();
-        let Some(own) = &self.identity else {
+        let Some(identity) = &self.identity else {
+            // Only a controller without partitions can start from an unformatted directory.
             if self.file.is_controller() && (folder.file.is_none() || !self.file.is_broker()) {
                 return Ok(());
             }
@@ -241,7 +272,7 @@ impl<'a> Node<'a> {
                  {id}, with its disks"
             );
         };
-        if own.node_id != Some(id) || own.cluster_id != folder.identity.cluster_id {
+        if identity.node_id != Some(id) || identity.cluster_id != folder.identity.cluster_id {
             bail!(
                 "{dir} belongs to another node or cluster: its {META_PROPERTIES_FILE} must have \
                  node.id={id} and the same cluster.id as the meta.properties in the FOLDER \
@@ -249,11 +280,12 @@ impl<'a> Node<'a> {
             );
         }
 
-        let is_named = folder.quorum.is_static()
+        // A broker keeps its directory id, so a dynamic voter set must list it with that id.
+        let is_directory_id_listed = folder.quorum.is_static()
             || folder
                 .voter(id)
-                .is_none_or(|key| own.directory_id == Some(key.directory));
-        if self.file.is_broker() && !is_named {
+                .is_none_or(|key| identity.directory_id == Some(key.directory));
+        if self.file.is_broker() && !is_directory_id_listed {
             bail!(
                 "broker {id} must keep the directory id of {dir}, but the new voter set has a \
                  different directory id for this broker. Run `kraftd move` again, and include the \
@@ -264,13 +296,14 @@ impl<'a> Node<'a> {
         Ok(())
     }
 
-    /// The owner of the new files. Those of another user would be unreadable for the node.
+    /// Returns the user who must own the new files, so that the node can read them. Only root can
+    /// write files for another user.
     fn owner(&self) -> anyhow::Result<Option<Owner>> {
         let log = self.dir.join(PARTITION_DIR);
         let owner = Owner::of(&log);
-        let own = geteuid();
-        match owner.filter(|owner| log.exists() && owner.user != own.as_raw()) {
-            Some(other) if !own.is_root() => bail!(
+        let current_user = geteuid();
+        match owner.filter(|owner| log.exists() && owner.user != current_user.as_raw()) {
+            Some(other) if !current_user.is_root() => bail!(
                 "{} belongs to the user {}: run this command as that user, or as root",
                 self.dir.display(),
                 other.user
@@ -279,18 +312,19 @@ impl<'a> Node<'a> {
         }
     }
 
-    /// Whether its log is that of the folder, or continues it. With its old file, a former voter
-    /// can have led a quorum of its own on that log.
-    fn has_log_of(&self, folder: &Folder<'_>) -> bool {
-        let is_fork = |past: &Past| {
+    /// Whether the node's log is the folder's log, or continues it. The log of a former voter does
+    /// not count: with its old `server.properties`, it can have led a quorum of its own on that
+    /// log.
+    fn has_log_from(&self, folder: &Folder<'_>) -> bool {
+        let may_have_forked = |past: &Past| {
             let was_controller = past.image.controllers().contains_key(&self.id);
             was_controller && folder.quorum.is_static() && !self.file.is_controller()
         };
         Run::read(&self.dir.join(PARTITION_DIR)).is_ok_and(|run| run == Some(folder.run))
-            && !self.past.as_ref().is_some_and(is_fork)
+            && !self.past.as_ref().is_some_and(may_have_forked)
     }
 
-    /// All ways in which replacing its log can lose data.
+    /// All ways in which replacing the node's log can lose data.
     fn risks(&self, folder: &Folder<'_>) -> Vec<Risk> {
         let mut risks = Vec::new();
         if let Some(past) = &self.past
@@ -302,6 +336,7 @@ impl<'a> Node<'a> {
                 lost,
             });
         }
+        // `recover --compare` has noted in the folder that a newer copy exists.
         if folder.run.is_behind {
             risks.push(Risk::NewerCopy);
         }
@@ -311,15 +346,17 @@ impl<'a> Node<'a> {
         risks
     }
 
+    /// Probes the other brokers, because a running broker deletes the topics that the new log
+    /// lacks.
     fn running_brokers(&self, folder: &Folder<'_>) -> Vec<Risk> {
         let is_other = |(id, _): &ports::Port| *id != self.id;
 
         // Only the node's current log knows a broker that has joined or moved since a backup.
         let mut brokers = Vec::from_iter(ports::of_brokers(&folder.past.image));
         if let Some(past) = &self.past {
-            let mut later = Vec::from_iter(ports::of_brokers(&past.image));
-            later.retain(|port| !brokers.contains(port));
-            brokers.append(&mut later);
+            let mut newer_ports = Vec::from_iter(ports::of_brokers(&past.image));
+            newer_ports.retain(|port| !brokers.contains(port));
+            brokers.append(&mut newer_ports);
         }
         brokers.retain(is_other);
 
@@ -327,7 +364,8 @@ impl<'a> Node<'a> {
         risks::of_running_brokers(brokers, voters.filter(is_other).collect())
     }
 
-    /// Returns what it has done.
+    /// Replaces the node's log, `meta.properties` and `server.properties` as far as necessary.
+    /// Returns the lines that report it.
     fn write(
         &self,
         folder: &Folder<'_>,
@@ -335,49 +373,52 @@ impl<'a> Node<'a> {
         file: Option<NewFile>,
         owner: Option<Owner>,
     ) -> anyhow::Result<Vec<String>> {
-        let place = config
+        let config_path = config
             .canonicalize()
             .or_else(|_| std::path::absolute(config));
-        let place = place.with_context(|| config.display().to_string())?;
+        let config_path = config_path.with_context(|| config.display().to_string())?;
 
         let log = folder.path.join(PARTITION_DIR);
-        let has_log = self.has_log_of(folder);
-        let has_run = has_log
+        let has_new_log = self.has_log_from(folder);
+        let has_run_on_new_log = has_new_log
             && !self
                 .past
                 .as_ref()
                 .is_some_and(|past| is_unused(past, folder.run));
-        // Partitions name the directory of a broker by its id.
-        let keeps_identity = self.identity.is_some() && (self.file.is_broker() || has_run);
+        // Partitions refer to a broker's directory by its id, so a broker keeps its
+        // `meta.properties`.
+        let keeps_identity =
+            self.identity.is_some() && (self.file.is_broker() || has_run_on_new_log);
         let replacement = Replacement {
             root: &self.dir,
-            config: &place,
+            config: &config_path,
             owner,
-            log: (!has_log).then_some(&log),
-            // With its old file, a broker of Kafka 3.9 holds elections, and then ignores every
-            // leader of an earlier epoch. It is no voter, so no vote of it counts.
-            forgets_vote: has_log && !self.file.is_controller(),
+            log: (!has_new_log).then_some(&log),
+            // With its old `server.properties`, a broker of Kafka 3.9 starts elections, and then
+            // ignores every leader of an earlier epoch. It is not a voter, so its vote can be
+            // deleted safely.
+            forgets_vote: has_new_log && !self.file.is_controller(),
             identity: (!keeps_identity).then_some(&folder.identity),
             file,
         };
-        let kept = replacement.write()?;
+        let saved = replacement.write()?;
 
         let dir = self.dir.display();
-        let name = place.display();
-        let mut lines = vec![if has_log {
+        let name = config_path.display();
+        let mut lines = vec![if has_new_log {
             format!("{dir} has the new log already.")
         } else {
             format!("{dir} has the new log.")
         }];
-        let places = list(kept.logs.iter().map(|path| path.display()));
-        lines.extend(match kept.logs.len() {
+        let saved_logs = list(saved.logs.iter().map(|path| path.display()));
+        lines.extend(match saved.logs.len() {
             0 => None,
-            1 => Some(format!("The old log is in {places}.")),
+            1 => Some(format!("The old log is in {saved_logs}.")),
             _ => Some(format!(
-                "The old log and the leftovers of an interrupted run are in {places}."
+                "The old log and the leftovers of an interrupted run are in {saved_logs}."
             )),
         });
-        lines.extend(replacement.file.map(|_| match kept.file {
+        lines.extend(replacement.file.map(|_| match saved.file {
             Some(old) => format!(
                 "{name} has the new config. The old one is saved as {}.",
                 old.display()

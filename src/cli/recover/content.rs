@@ -13,30 +13,36 @@ use crate::observer::history::change::Change;
 use crate::observer::history::diff::Changes;
 use crate::observer::source::past::Past;
 
-/// A recovery, complete before the first write.
+/// The plan of a recovery or a move. It is complete before anything is written.
 pub(crate) struct Plan {
     pub(crate) cluster_id: String,
+    /// The metadata that the new quorum starts with.
     pub(crate) kept: Past,
-    /// The newest of the compared copies.
+    /// The path and the metadata of the newest copy in `--compare`.
     pub(crate) other: Option<(PathBuf, Past)>,
-    /// The node whose log directory is the source, if the metadata comes from there.
+    /// The node whose log directory is the source. `None` if the metadata comes from a backup or a
+    /// checkpoint.
     pub(crate) owner: Option<NodeId>,
     pub(crate) old: Quorum,
     pub(crate) new: Quorum,
+    /// The epoch bump that skips what the lost records can have used.
     pub(crate) gap: Gap,
+    /// The offset and the epoch at which the new log starts.
     pub(crate) id: OffsetAndEpoch,
     pub(crate) now: Timestamp,
+    /// The directory of `--to`.
     pub(crate) target: PathBuf,
-    /// Even a single voter gets a folder below the target.
+    /// Whether even a single voter gets a folder `node-ID` below the target directory.
     pub(crate) has_folders: bool,
 }
 
-/// Logs compare by their last epoch, then by their end.
+/// The key by which copies of the log are ranked, as in Raft: by their last epoch, then by their
+/// last offset.
 pub(crate) fn recency(past: &Past) -> impl Ord + use<> {
     (past.provenance.epoch, past.provenance.offset)
 }
 
-/// Of its last record.
+/// The offset and the epoch of the last record in a copy of the metadata.
 pub(crate) const fn position(past: &Past) -> OffsetAndEpoch {
     OffsetAndEpoch {
         offset: past.provenance.offset,
@@ -44,7 +50,8 @@ pub(crate) const fn position(past: &Past) -> OffsetAndEpoch {
     }
 }
 
-/// Controllers register again in a new quorum, and producer ids skip ahead.
+/// Whether it is a loss if the new log lacks this change. Controllers register again in a new
+/// quorum, and the producer ids skip ahead, so those changes do not count.
 pub(crate) const fn matters(change: &Change) -> bool {
     !matches!(change, Change::Controller(..) | Change::ProducerIds(_))
 }
@@ -68,8 +75,10 @@ impl Plan {
                 )
             },
         };
+
         for voter in &self.new.voters {
-            let (dir, key) = (self.directory(voter.key.id), voter.key);
+            let key = voter.key;
+            let dir = self.directory(key.id);
             let identity = MetaProperties::new(self.cluster_id.clone(), key.id, key.directory);
             content.write(&dir, &identity)?;
             verified::check(&dir, phase)?;
@@ -77,26 +86,29 @@ impl Plan {
         Ok(())
     }
 
+    /// The directory that is written for this node.
     pub(crate) fn directory(&self, id: NodeId) -> PathBuf {
-        match self.has_folders || self.new.voters.len() > 1 {
-            true => self.target.join(format!("node-{id}")),
-            false => self.target.clone(),
+        if self.has_folders || self.new.voters.len() > 1 {
+            self.target.join(format!("node-{id}"))
+        } else {
+            self.target.clone()
         }
     }
 
-    /// The only voter, if it is a broker too and hands its whole log to other nodes. That move is
-    /// planned, and no other node can have later changes.
+    /// The id of the only old voter, if it is also a broker and hands its complete log to other
+    /// nodes. Nothing is lost in that case, because no other node can have later changes.
     pub(crate) fn combined_node(&self) -> Option<NodeId> {
         self.owner.filter(|id| {
             matches!(&self.old.voters[..], [only] if only.key.id == *id)
                 && self.kept.image.broker(*id).is_some()
-                && self.new.voters.iter().all(|it| it.key.id != *id)
+                && self.new.voters.iter().all(|voter| voter.key.id != *id)
                 && !self.kept.lacks_records
                 && self.loss().is_none()
         })
     }
 
-    /// The compared copy that is newer than the source, and its changes.
+    /// The path of the compared copy and the changes that only it has, if that copy is newer than
+    /// the source.
     pub(crate) fn loss(&self) -> Option<(&Path, Changes<'_>)> {
         let (path, other) = self.other.as_ref()?;
         let changes = Changes {

@@ -19,20 +19,25 @@ use crate::cli::report;
 use crate::observer::source::origin::Origin;
 use crate::observer::tree::iso_time;
 
-/// One of the directories that the user has named.
+/// One of the log directories that the user has passed to `kraftd move`.
 pub(super) struct Copy<'a> {
     path: &'a Path,
+    /// The node id and the directory id in the copy's `meta.properties`.
     pub(super) owner: ReplicaKey,
-    /// The last offset that its files show as committed.
+    /// The last offset that the copy's files show as committed.
     committed: Option<Offset>,
 }
 
-/// Returns all copies, and the path of the one with the newest log.
-pub(super) fn read(paths: &[PathBuf], may_run: bool) -> anyhow::Result<(Vec<Copy<'_>>, &Path)> {
+/// Reads all copies, and returns them with the path of the one with the newest log.
+/// `allows_running` accepts directories that a running node has locked, for a dry run.
+pub(super) fn read(
+    paths: &[PathBuf],
+    allows_running: bool,
+) -> anyhow::Result<(Vec<Copy<'_>>, &Path)> {
     let mut copies = Vec::new();
     let mut newest = None;
     for path in paths {
-        let owner = owner(path, may_run)?;
+        let owner = read_owner(path, allows_running)?;
         let past = Origin::Files(path.clone()).load(None, &mut phase("Reading"))?;
         let committed = past.provenance.committed;
         copies.push(Copy {
@@ -42,15 +47,21 @@ pub(super) fn read(paths: &[PathBuf], may_run: bool) -> anyhow::Result<(Vec<Copy
         });
         newest = newest.max(Some((recency(&past), path)));
     }
+
     let (_, source) = newest.context("pass the log directories of the stopped nodes")?;
     Ok((copies, source))
 }
 
-fn owner(source: &Path, may_run: bool) -> anyhow::Result<ReplicaKey> {
+/// Reads which node a log directory belongs to.
+fn read_owner(source: &Path, allows_running: bool) -> anyhow::Result<ReplicaKey> {
     let name = source.display();
-    let root = Location::of(source).root.filter(|_| source.is_dir());
-    let is_held = |root: &PathBuf| lock::is_held(root).unwrap_or(false);
-    if !may_run && root.as_ref().is_some_and(is_held) {
+    let root = if source.is_dir() {
+        Location::of(source).root
+    } else {
+        None
+    };
+    let is_locked = |root: &PathBuf| lock::is_held(root).unwrap_or(false);
+    if !allows_running && root.as_ref().is_some_and(is_locked) {
         bail!("{name} is in use: stop all nodes first; --dry-run works while they are running");
     }
 
@@ -68,7 +79,8 @@ fn owner(source: &Path, may_run: bool) -> anyhow::Result<ReplicaKey> {
     })
 }
 
-/// A committed record is on a majority of the voters, so the newest log of any majority has it.
+/// Checks that the source has all committed records. A committed record is on a majority of the
+/// voters, so the newest log of any majority has it.
 pub(super) fn check_complete(
     plan: &Plan,
     source: &Path,
@@ -83,6 +95,7 @@ pub(super) fn check_complete(
         bail!("the metadata in {source} does not list the voters");
     }
 
+    // Each copy must be a part of the source's history, and belong to a node of its cluster.
     for copy in copies {
         let name = copy.path.display();
         if copy.committed > Some(plan.kept.provenance.offset) {
@@ -116,15 +129,19 @@ pub(super) fn check_complete(
     Ok(())
 }
 
-/// A running voter would commit more, and a running broker would delete what the copy lacks.
+/// Refuses while a node still listens. A running voter would commit more records, and a running
+/// broker would delete the topics that the copy lacks.
 pub(super) fn check_stopped(plan: &Plan) -> anyhow::Result<()> {
-    let (image, voters) = (&plan.kept.image, &plan.old.voters);
+    let image = &plan.kept.image;
+    let voters = &plan.old.voters;
     let controllers = image.controllers().values();
     let controllers = controllers.flat_map(|node| ports::registered(node.id, &node.endpoints));
-    let all = ports::of_brokers(image).chain(controllers);
-    let mut unknown = BTreeSet::from_iter(voters.iter().map(|voter| voter.key.id));
-    unknown.extend(image.brokers().keys());
-    for (id, address, state) in ports::probe(all.chain(ports::of_voters(voters)))? {
+    let registered_ports = ports::of_brokers(image).chain(controllers);
+
+    // A node counts as stopped once one of its ports refuses the connection.
+    let mut unverified = BTreeSet::from_iter(voters.iter().map(|voter| voter.key.id));
+    unverified.extend(image.brokers().keys());
+    for (id, address, state) in ports::probe(registered_ports.chain(ports::of_voters(voters)))? {
         match state {
             PortState::Accepts => {
                 bail!(
@@ -133,18 +150,20 @@ pub(super) fn check_stopped(plan: &Plan) -> anyhow::Result<()> {
                      use `kraftd recover`"
                 );
             }
-            PortState::Refuses => unknown.retain(|other| *other != id),
+            PortState::Refuses => unverified.retain(|other| *other != id),
             PortState::Unknown => {}
         }
     }
-    if !unknown.is_empty() {
-        let ids = list(&unknown);
+    if !unverified.is_empty() {
+        let ids = list(&unverified);
         report::note(&format!(
             "cannot tell from their ports whether these nodes have stopped: {ids}. Make sure that \
              they are down"
         ));
     }
-    // No refusal: the operator may have killed a node.
+
+    // A broker without a logged shutdown suggests a copy that was made too early. This is only a
+    // warning, because the operator may have killed the broker.
     let active = image.brokers().values().filter(|node| node.is_active());
     let active = Vec::from_iter(active.map(|node| node.id));
     if !active.is_empty() {

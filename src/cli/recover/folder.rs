@@ -21,20 +21,24 @@ use crate::observer::source::origin::Origin;
 use crate::observer::source::past::{At, Past, Target};
 use crate::observer::tree::iso_time;
 
-/// The name of the node's new file in its folder.
+/// The name of the node's new config file in its folder.
 pub(super) const NODE_FILE: &str = "server.properties";
 
 /// A complete folder on which no node has run.
 pub(super) struct Folder<'a> {
     pub(super) path: &'a Path,
     pub(super) identity: MetaProperties,
+    /// Identifies the run of `move` or `recover` that has written the folder.
     pub(super) run: Run,
+    /// The metadata in the folder's log.
     pub(super) past: Past,
     pub(super) quorum: Quorum,
+    /// The node's new `server.properties`, which only `move --config` writes.
     pub(super) file: Option<NodeFile>,
 }
 
 impl<'a> Folder<'a> {
+    /// Reads and verifies a folder. Rejects it if it is incomplete, or if a node has run on it.
     pub(super) fn read(path: &'a Path) -> anyhow::Result<Self> {
         let name = path.display();
         let identity = MetaProperties::read(&path.join(META_PROPERTIES_FILE))?;
@@ -55,6 +59,7 @@ impl<'a> Folder<'a> {
                  directory that `kraftd move` or `kraftd recover` wrote"
             );
         }
+
         let file = path.join(NODE_FILE);
         let file = file.exists().then(|| NodeFile::read(&file)).transpose()?;
         Ok(Self {
@@ -67,15 +72,16 @@ impl<'a> Folder<'a> {
         })
     }
 
+    /// The key of this node in the new voter set, or `None` if it is not a voter.
     pub(super) fn voter(&self, id: NodeId) -> Option<ReplicaKey> {
         let mut keys = self.quorum.voters.iter().map(|voter| voter.key);
         keys.find(|key| key.id == id)
     }
 
-    /// What the log in `dir` has, and this folder lacks. Logs of two histories have no order, so
-    /// their topics count in any case.
-    pub(super) fn lacks(&self, dir: &Path, present: &Past) -> Option<String> {
-        let mut topics = Vec::from_iter(present.image.topics());
+    /// Describes the metadata that the node's log in `dir` has and this folder lacks. Conflicting
+    /// logs cannot be ranked by their ends, so a missing topic always counts.
+    pub(super) fn lacks(&self, dir: &Path, current: &Past) -> Option<String> {
+        let mut topics = Vec::from_iter(current.image.topics());
         topics.retain(|topic| self.past.image.topic_by_id(topic.id()).is_none());
         let names = Vec::from_iter(topics.iter().take(5).map(|topic| topic.name()));
 
@@ -84,61 +90,70 @@ impl<'a> Folder<'a> {
             let noun = form(topics.len(), "topic", "topics");
             lost.push(format!("the {noun} {}", examples(&names, topics.len())));
         }
-        // Beside its topics, the log can have newer ACLs, configs and users.
-        if self.is_behind(dir, present) {
-            let time = iso_time(present.provenance.time);
+        // Besides topics, the node's log can have newer ACLs, configs and SCRAM users.
+        if self.is_behind(dir, current) {
+            let time = iso_time(current.provenance.time);
             lost.push(format!("changes up to {time}"));
         }
         (!lost.is_empty()).then(|| lost.join(" and "))
     }
 
-    /// A log that is further ahead only by records without effect has nothing more.
-    fn is_behind(&self, dir: &Path, present: &Past) -> bool {
+    /// Whether this folder lacks changes of the log in `dir`. Records without an effect, such as
+    /// no-ops, do not count.
+    fn is_behind(&self, dir: &Path, current: &Past) -> bool {
         let rank = |end: OffsetAndEpoch| (end.epoch, end.offset);
         let source = self.run.source;
-        let run = Run::read(&dir.join(PARTITION_DIR)).ok().flatten();
-        let idle = run.filter(|run| is_idle(dir, present, *run));
-        rank(idle.map_or_else(|| position(present), |run| run.source)) > rank(source)
-            && has_changed(dir, source, present, matters)
+
+        // If the log comes from an earlier recovery and nothing has happened since, its high offset
+        // means nothing. It is only as new as the source of that recovery.
+        let earlier_run = Run::read(&dir.join(PARTITION_DIR)).ok().flatten();
+        let current_end = match earlier_run {
+            Some(run) if is_idle(dir, current, run) => run.source,
+            _ => position(current),
+        };
+
+        rank(current_end) > rank(source) && has_changed(dir, source, current, matters)
     }
 }
 
+/// Whether the log still ends where `run` has left it, so that no node has appended to it.
 pub(super) fn is_unused(past: &Past, run: Run) -> bool {
     past.provenance.offset.next() == run.start.offset
 }
 
 /// Whether no broker has joined the quorum of `run`, and no administrator has changed anything.
 /// Such a quorum only fences the absent brokers.
-fn is_idle(dir: &Path, present: &Past, run: Run) -> bool {
-    let mut brokers = present.image.brokers().values();
+fn is_idle(dir: &Path, current: &Past, run: Run) -> bool {
+    let mut brokers = current.image.brokers().values();
     let start = OffsetAndEpoch {
         offset: run.start.offset.prev(),
         epoch: run.start.epoch,
     };
-    let counts = |change: &Change| {
+    let is_relevant = |change: &Change| {
         matters(change) && !matches!(change, Change::Broker(..) | Change::Partition(_))
     };
     brokers.all(|broker| broker.epoch.0 < run.start.offset.0)
-        && !has_changed(dir, start, present, counts)
+        && !has_changed(dir, start, current, is_relevant)
 }
 
-/// Whether the log has a change that counts after the record `last`, or lacks that record.
+/// Whether the log has a relevant change after the record `last`. A log that lacks that record
+/// counts as changed.
 fn has_changed(
     dir: &Path,
     last: OffsetAndEpoch,
-    present: &Past,
-    counts: impl Fn(&Change) -> bool,
+    current: &Past,
+    is_relevant: impl Fn(&Change) -> bool,
 ) -> bool {
     let at = Some(At(Target::Offset(last.offset)));
-    let then = Origin::Files(dir.into()).load(at, &mut phase("Reading"));
-    then.ok()
-        .filter(|then| position(then) == last)
-        .is_none_or(|then| {
-            let changes = Changes {
-                before: (&then.image, then.provenance),
-                after: (&present.image, present.provenance),
-                show_secrets: false,
-            };
-            changes.any(counts)
-        })
+    let earlier = match Origin::Files(dir.into()).load(at, &mut phase("Reading")) {
+        Ok(earlier) if position(&earlier) == last => earlier,
+        _ => return true,
+    };
+
+    let changes = Changes {
+        before: (&earlier.image, earlier.provenance),
+        after: (&current.image, current.provenance),
+        show_secrets: false,
+    };
+    changes.any(is_relevant)
 }

@@ -1,5 +1,6 @@
-//! `kraftd recover`: the directories of a new quorum from any copy of the metadata, which it only
-//! reads.
+//! `kraftd recover`, which writes the log directories of a new quorum from any copy of the
+//! metadata, and never changes that copy. `kraftd move` (`relocate.rs`) does the same for a planned
+//! move, and `kraftd apply` (`apply.rs`) installs the result on a node.
 
 pub(super) mod apply;
 mod content;
@@ -56,7 +57,8 @@ pub(super) struct RecoverArgs {
     json: bool,
 }
 
-/// Recovers, then prints the report: a closed stdout cannot interrupt the work.
+/// Writes the new directories first and prints the report afterwards, so that a closed stdout
+/// cannot interrupt the work.
 pub(super) fn run(args: &RecoverArgs) -> anyhow::Result<ExitCode> {
     let plan = Origin::Files(args.source.clone()).read(|source| {
         check_target(&args.to)?;

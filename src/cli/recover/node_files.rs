@@ -24,6 +24,7 @@ use super::ports;
 use crate::cli::report;
 use crate::runtime;
 
+/// Reads the files of `--config`, by node id. Rejects two files with the same id.
 pub(super) fn read(paths: &[PathBuf]) -> anyhow::Result<Files> {
     let mut files = Files::new();
     for path in paths {
@@ -34,26 +35,30 @@ pub(super) fn read(paths: &[PathBuf]) -> anyhow::Result<Files> {
                  --config"
             );
         }
+
         let file = NodeFile::read(path)?;
         let id = file.id()?;
         if let Some(other) = files.insert(id, file).filter(|other| other.path != *path) {
-            let (first, second) = (other.path.display(), path.display());
+            let first = other.path.display();
+            let second = path.display();
             bail!("{first} and {second} both have node.id={id}");
         }
     }
     Ok(files)
 }
 
-/// The present quorum, as far as the files show it.
+/// The current quorum, as far as the `server.properties` files show it.
 pub(super) fn quorum(files: &Files) -> Quorum {
     let mut voters = BTreeMap::new();
     let mut is_static = false;
     for (id, file) in files.iter().filter(|(_, file)| file.is_controller()) {
-        let name = file
+        let listener = file
             .controller_listeners()
             .into_iter()
             .next()
             .unwrap_or_default();
+
+        // A controller's file names that node itself, and in a static quorum all other voters too.
         let listed = file.static_voters();
         is_static |= !listed.is_empty();
         let listed = listed.into_iter().map(|(id, address)| (id, Some(address)));
@@ -61,10 +66,11 @@ pub(super) fn quorum(files: &Files) -> Quorum {
             let mut voter = Quorum::voter(id);
             voter
                 .endpoints
-                .extend(address.map(|at| (name.clone(), at.host, at.port)));
+                .extend(address.map(|address| (listener.clone(), address.host, address.port)));
             voters.insert(id, voter);
         }
     }
+
     Quorum {
         kraft_version: u16::from(!is_static),
         voters: voters.into_values().collect(),
@@ -72,16 +78,18 @@ pub(super) fn quorum(files: &Files) -> Quorum {
     }
 }
 
-/// The checked files of all nodes that have a role after the move.
+/// The new `server.properties` of all nodes that have a role after the move, with the results of
+/// their checks.
 pub(super) struct NewFiles<'a> {
     old: &'a Files,
     nodes: Vec<Derived<'a>>,
-    /// Warnings, and the errors that may exist only on this machine.
+    /// The warnings about each node's file, and the errors that may exist only on this machine,
+    /// such as a missing keystore.
     findings: BTreeMap<NodeId, Vec<Finding>>,
 }
 
 impl<'a> NewFiles<'a> {
-    /// Also compares the files with the metadata.
+    /// Derives the new files for a plan, and checks them against the plan's metadata.
     pub(super) fn of_plan(
         old: &'a Files,
         plan: &Plan,
@@ -89,9 +97,12 @@ impl<'a> NewFiles<'a> {
     ) -> anyhow::Result<Self> {
         let image = &plan.kept.image;
         let is_voter = |id: NodeId| plan.new.voters.iter().any(|voter| voter.key.id == id);
-        let mut missing = Vec::from_iter(image.brokers().keys().copied());
-        missing.retain(|id| !old.get(id).is_some_and(NodeFile::is_broker));
-        if let Some(id) = missing.iter().find(|id| is_voter(**id)) {
+
+        // A new voter inherits its configs from its own file if it is a broker, and from an old
+        // voter's.
+        let mut brokers_without_file = Vec::from_iter(image.brokers().keys().copied());
+        brokers_without_file.retain(|id| !old.get(id).is_some_and(NodeFile::is_broker));
+        if let Some(id) = brokers_without_file.iter().find(|id| is_voter(**id)) {
             bail!("voter {id} is a broker: also pass its server.properties with --config");
         }
         let was_voter = |id: &NodeId| plan.old.voters.iter().any(|voter| voter.key.id == *id);
@@ -104,6 +115,7 @@ impl<'a> NewFiles<'a> {
                  of all nodes"
             );
         }
+
         let new = Self::derive(old, &plan.new, overrides)?;
         for node in new.nodes.iter().filter(|node| node.file.is_controller()) {
             let warning = runtime::check_authorizer(image, node.file.get(AUTHORIZER))
@@ -112,27 +124,30 @@ impl<'a> NewFiles<'a> {
                 report::note(&format!("warning: node {}: {warning}", node.id));
             }
         }
-        if !missing.is_empty() {
+        if !brokers_without_file.is_empty() {
             report::note(&format!(
                 "warning: --config lacks the server.properties of these brokers, so they get no \
                  folder under --to: {}. If the brokers still exist, repeat this command with their \
                  server.properties in --config",
-                list(missing)
+                list(brokers_without_file)
             ));
         }
         Ok(new)
     }
 
+    /// Derives the new files from the old ones, and checks each as a start of its node would.
     pub(super) fn derive(
         old: &'a Files,
         new: &Quorum,
         overrides: &[Override],
     ) -> anyhow::Result<Self> {
-        let present = quorum(old).voters;
+        let current_voters = quorum(old).voters;
+        // A new address comes first. A voter without one keeps that of the current files.
         let mut voters = BTreeMap::new();
         for id in new.voters.iter().map(|voter| voter.key.id) {
-            let mut known = ports::of_voters(&new.voters).chain(ports::of_voters(&present));
-            let (_, address) = known.find(|(owner, _)| *owner == id).with_context(|| {
+            let mut addresses =
+                ports::of_voters(&new.voters).chain(ports::of_voters(&current_voters));
+            let (_, address) = addresses.find(|(owner, _)| *owner == id).with_context(|| {
                 format!("voter {id} has no known address: write {id}@HOST:PORT in --voters")
             })?;
             voters.insert(id, address);
@@ -147,7 +162,7 @@ impl<'a> NewFiles<'a> {
 
         let mut findings = BTreeMap::new();
         for node in &nodes {
-            let found = match moved::check(node).map_err(|errors| refusal(node, &errors))? {
+            let node_findings = match moved::check(node).map_err(|errors| refusal(node, &errors))? {
                 Checked::Controller(config, mut warnings) => {
                     let errors = runtime::secure(&config).err().unwrap_or_default();
                     warnings.extend(errors.into_iter().filter(Finding::refuses));
@@ -155,7 +170,7 @@ impl<'a> NewFiles<'a> {
                 }
                 Checked::Other(findings) => findings,
             };
-            findings.insert(node.id, found);
+            findings.insert(node.id, node_findings);
         }
         moved::check_apart(&nodes)?;
         Ok(Self {
@@ -165,10 +180,13 @@ impl<'a> NewFiles<'a> {
         })
     }
 
+    /// The ids of the nodes that get a new file.
     pub(super) fn ids(&self) -> BTreeSet<NodeId> {
         BTreeSet::from_iter(self.nodes.iter().map(|node| node.id))
     }
 
+    /// Writes each node's new file into its folder. The files can hold secrets, so only the owner
+    /// can read them.
     pub(super) fn write(&self, plan: &Plan) -> anyhow::Result<()> {
         for node in &self.nodes {
             let dir = plan.directory(node.id);
@@ -178,13 +196,16 @@ impl<'a> NewFiles<'a> {
         Ok(())
     }
 
-    /// Gives each broker the log of a voter, so that no file starts it as an empty cluster.
+    /// Gives each node that is only a broker a copy of the new log, so that it cannot start with
+    /// the new config and an empty log.
     pub(super) fn copy_logs(&self, plan: &Plan, copies: &[Copy<'_>]) -> anyhow::Result<()> {
         let first = plan.new.voters.first().context("the quorum has no voter")?;
         let log = plan.directory(first.key.id).join(PARTITION_DIR);
         for node in self.nodes.iter().filter(|node| !node.file.is_controller()) {
             let dir = plan.directory(node.id);
             copy_log(&log, &dir.join(PARTITION_DIR), None)?;
+
+            // The broker keeps its directory id, if its directory was passed.
             let owner = copies
                 .iter()
                 .map(|copy| copy.owner)
@@ -200,8 +221,9 @@ impl<'a> NewFiles<'a> {
         Ok(())
     }
 
+    /// Prints what changes in each node's file, and the findings of the checks.
     pub(super) fn print(&self, out: &mut dyn Write) -> io::Result<()> {
-        let mut unread = BTreeSet::new();
+        let mut omitted_by_controllers = BTreeSet::new();
         for node in &self.nodes {
             let voter = node.voter.filter(|voter| voter.path != node.base.path);
             let paths = [Some(node.base), voter].into_iter().flatten();
@@ -212,14 +234,16 @@ impl<'a> NewFiles<'a> {
                 node.id,
                 OneLine(&paths.join(" and "))
             )?;
+
             for change in node.changes() {
                 writeln!(out, "  {}", OneLine(&change))?;
             }
             match node.dropped() {
-                keys if !node.file.is_broker() => unread.extend(keys),
+                keys if !node.file.is_broker() => omitted_by_controllers.extend(keys),
                 keys if keys.is_empty() => {}
                 keys => writeln!(out, "  omitted configs: {}", OneLine(&list(keys)))?,
             }
+
             for finding in &self.findings[&node.id] {
                 let kind = if finding.refuses() {
                     "fails on this machine"
@@ -236,13 +260,15 @@ impl<'a> NewFiles<'a> {
                 )?;
             }
         }
-        if !unread.is_empty() {
-            let keys = OneLine(&list(unread)).to_string();
+
+        if !omitted_by_controllers.is_empty() {
+            let keys = OneLine(&list(omitted_by_controllers)).to_string();
             writeln!(
                 out,
                 "\nThe controllers inherit all other configs, except: {keys}"
             )?;
         }
+
         let differences = moved::differences(self.old);
         if !differences.is_empty() {
             writeln!(
@@ -256,15 +282,18 @@ impl<'a> NewFiles<'a> {
             .try_for_each(|line| writeln!(out, "  {}", OneLine(line)))
     }
 
+    /// Sums up in one sentence whether the nodes can start with the new files.
     pub(super) fn verdict(&self) -> String {
         let mut missing = Vec::from_iter(quorum(self.old).voters.iter().map(|voter| voter.key.id));
         missing.retain(|id| !self.old.contains_key(id));
+
         let failing = self
             .findings
             .iter()
-            .filter(|(_, all)| all.iter().any(Finding::refuses));
+            .filter(|(_, findings)| findings.iter().any(Finding::refuses));
         let failing = Vec::from_iter(failing.map(|(id, _)| id));
-        let has_warnings = self.findings.values().any(|all| !all.is_empty());
+        let has_warnings = self.findings.values().any(|findings| !findings.is_empty());
+
         if !failing.is_empty() {
             format!(
                 "It is unknown whether these nodes can start: {}. Each needs its keystores and the \
@@ -285,6 +314,7 @@ impl<'a> NewFiles<'a> {
     }
 }
 
+/// The error for a node whose new file has errors that would prevent its start.
 fn refusal(node: &Derived<'_>, errors: &[Finding]) -> anyhow::Error {
     let lines = String::from_iter(errors.iter().map(|finding| format!("\n  {finding}")));
     anyhow!(

@@ -1,4 +1,4 @@
-//! Which nodes of a copy of the metadata still listen.
+//! Probes the ports of the nodes in a copy of the metadata, to find those that still run.
 
 use kraftd_core::image::{Endpoint, Image};
 use kraftd_core::raft::VoterNode;
@@ -8,11 +8,14 @@ use kraftd_shell::server::brokers::port_states;
 
 use crate::cli::network;
 
+/// An address at which a node listens, with the node's id.
 pub(super) type Port = (NodeId, HostPort);
 
+/// The addresses in a node's registration.
 pub(super) fn registered(id: NodeId, endpoints: &[Endpoint]) -> impl Iterator<Item = Port> {
     endpoints.iter().map(move |endpoint| {
-        let (host, port) = (endpoint.host.clone(), endpoint.port);
+        let host = endpoint.host.clone();
+        let port = endpoint.port;
         (id, HostPort { host, port })
     })
 }
@@ -29,6 +32,7 @@ pub(super) fn of_voters(voters: &[VoterNode]) -> impl Iterator<Item = Port> {
     })
 }
 
+/// Tries to connect to each address, and returns whether it accepts, refuses or stays silent.
 pub(super) fn probe(
     ports: impl Iterator<Item = Port>,
 ) -> anyhow::Result<Vec<(NodeId, HostPort, PortState)>> {

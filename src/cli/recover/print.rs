@@ -1,4 +1,4 @@
-//! A recovery as text and JSON.
+//! The report of a recovery, as text and as JSON.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -20,32 +20,29 @@ fn address(voter: &VoterNode) -> Option<String> {
     Some(HostPort { host, port }.to_string())
 }
 
-/// The voters in the form of `--voters`.
-fn list(quorum: &Quorum) -> String {
+/// The voters of a quorum in the syntax of `--voters`.
+fn voter_list(quorum: &Quorum) -> String {
+    if quorum.voters.is_empty() {
+        return "unknown".to_owned();
+    }
+
     let entry = |voter: &VoterNode| match address(voter) {
         Some(address) => format!("{}@{address}", voter.key.id),
         None => voter.key.id.to_string(),
     };
-    match quorum.voters.is_empty() {
-        true => "unknown".to_owned(),
-        false => quorum
-            .voters
-            .iter()
-            .map(entry)
-            .collect::<Vec<_>>()
-            .join(","),
-    }
+    Vec::from_iter(quorum.voters.iter().map(entry)).join(",")
 }
 
 impl Plan {
+    /// Prints what is kept and what is written. The reports of `recover` and `move` both have it.
     pub(super) fn print_facts(&self, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "Cluster:    {}", OneLine(&self.cluster_id))?;
         writeln!(out, "Kept:       up to {}", verified::summary(&self.kept))?;
         for note in &self.kept.notes {
             writeln!(out, "Note:       {}", OneLine(note))?;
         }
-        writeln!(out, "Old voters: {}", OneLine(&list(&self.old)))?;
-        writeln!(out, "New voters: {}", OneLine(&list(&self.new)))?;
+        writeln!(out, "Old voters: {}", OneLine(&voter_list(&self.old)))?;
+        writeln!(out, "New voters: {}", OneLine(&voter_list(&self.new)))?;
         writeln!(
             out,
             "New log:    from offset {}, epoch {}",
@@ -62,18 +59,21 @@ impl Plan {
         Ok(())
     }
 
+    /// Prints the facts of a recovery, and what it loses.
     pub(super) fn print(&self, out: &mut dyn Write) -> io::Result<()> {
         self.print_facts(out)?;
-        let at = self.kept.provenance;
+
+        let last_record = self.kept.provenance;
         if let Some(id) = self.combined_node() {
             return writeln!(
                 out,
                 "\nThis moves the controller out of node {id}, which was the only voter.\n\
                  All metadata is kept if that node has not run since {}.\n\
                  Do not use an older copy of its directory: brokers would discard newer topics.",
-                iso_time(at.time)
+                iso_time(last_record.time)
             );
         }
+
         writeln!(
             out,
             "\nEvery change after offset {} ({}) is lost.\n\
@@ -81,9 +81,10 @@ impl Plan {
              that was replaced later can lead again, without the newer messages.\n\
              Stop all brokers first: a running broker DELETES the newer topics. Only a\n\
              stopped one keeps their partition directories as *-stray.",
-            at.offset,
-            iso_time(at.time)
+            last_record.offset,
+            iso_time(last_record.time)
         )?;
+
         match self.loss() {
             Some((path, changes)) => {
                 let path = path.display();
@@ -105,25 +106,29 @@ impl Plan {
     }
 
     pub(super) fn print_json(&self, is_dry_run: bool, out: &mut dyn Write) -> io::Result<()> {
-        let voter = |it: &VoterNode| json!({"id": it.key.id.0, "address": address(it)});
-        let new_voters = self.new.voters.iter().map(|it| {
-            let mut entry = voter(it);
-            entry["directory"] = self.directory(it.key.id).to_string_lossy().into();
+        let voter_json =
+            |voter: &VoterNode| json!({"id": voter.key.id.0, "address": address(voter)});
+        let new_voters = self.new.voters.iter().map(|voter| {
+            let mut entry = voter_json(voter);
+            entry["directory"] = self.directory(voter.key.id).to_string_lossy().into();
             entry
         });
-        let (loss, mut lost) = (self.loss(), Vec::new());
+
+        let loss = self.loss();
+        let mut lost = Vec::new();
         if let Some((_, changes)) = loss {
             changes.each(&mut |change| {
                 lost.push(change.json());
                 Ok(())
             })?;
         }
+
         let document = json!({
             "clusterId": self.cluster_id,
             "dryRun": is_dry_run,
             "metadata": verified::summary_json(&self.kept),
             "notes": self.kept.notes,
-            "oldVoters": Vec::from_iter(self.old.voters.iter().map(voter)),
+            "oldVoters": Vec::from_iter(self.old.voters.iter().map(voter_json)),
             "newVoters": Vec::from_iter(new_voters),
             "newLog": {"startOffset": self.id.offset.0, "epoch": self.id.epoch.0},
             "newerCopy": loss.map(|(path, _)| path.to_string_lossy()),
@@ -147,28 +152,35 @@ impl Plan {
                  may have the missing records."
             )?;
         }
+
         writeln!(out, "\nWritten and verified. Next:")?;
         let stop = "Stop all brokers and old controllers.".to_owned();
         print_steps([stop].into_iter().chain(self.steps_by_hand()), out)
     }
 
-    /// What to do with folders that have no `server.properties`.
+    /// The steps for the operator if the folders have no `server.properties`, so that each node's
+    /// file must be edited by hand.
     pub(super) fn steps_by_hand(&self) -> Vec<String> {
         let ids =
             |quorum: &Quorum| BTreeSet::from_iter(quorum.voters.iter().map(|voter| voter.key.id));
-        let (old, new) = (ids(&self.old), ids(&self.new));
+        let old = ids(&self.old);
+        let new = ids(&self.new);
         let brokers = BTreeSet::from_iter(self.kept.image.brokers().keys().copied());
-        let on = |ids: BTreeSet<NodeId>, what: &str| {
+
+        // A step is left out if it applies to no node.
+        let step_on = |ids: BTreeSet<NodeId>, action: &str| {
             let noun = form(ids.len(), "node", "nodes");
-            (!ids.is_empty()).then(|| format!("On {noun} {}, {what}", format::list(&ids)))
+            (!ids.is_empty()).then(|| format!("On {noun} {}, {action}", format::list(&ids)))
         };
-        let key = match self.new.is_static() {
-            true => VOTERS,
-            false => SERVERS,
+        let key = if self.new.is_static() {
+            VOTERS
+        } else {
+            SERVERS
         };
-        let former = &(&old - &new) & &brokers;
+
+        let demoted_to_brokers = &(&old - &new) & &brokers;
         let steps = [
-            on(
+            step_on(
                 &(&new - &old) - &brokers,
                 &format!(
                     "write a server.properties with process.roles=controller. Carry over these \
@@ -176,25 +188,25 @@ impl Plan {
                      {CARRIED_OVER}."
                 ),
             ),
-            on(
+            step_on(
                 &(&new - &old) & &brokers,
                 "set process.roles=broker,controller, and add the controller listener.",
             ),
-            on(
-                former.clone(),
+            step_on(
+                demoted_to_brokers.clone(),
                 "set process.roles=broker, and remove the controller listener from listeners and \
                  advertised.listeners.",
             ),
             Some(format!(
                 "In the server.properties of all nodes, list only the new voters in {key}."
             )),
-            on(
+            step_on(
                 new,
                 "run `kraftd apply FOLDER FILE` with the node's new folder and its \
                  server.properties.",
             ),
-            on(
-                former,
+            step_on(
+                demoted_to_brokers,
                 "run `kraftd apply` too, with any of the new folders.",
             ),
             Some(START.to_owned()),
@@ -203,12 +215,13 @@ impl Plan {
     }
 }
 
-/// What a controller's file most often lacks.
+/// The configs that are most often forgotten in the `server.properties` of a new controller.
 const CARRIED_OVER: &str = "authorizer.class.name, super.users, allow.everyone.if.no.acl.found, \
     the security configs of the controller listener, delegation.token.secret.key, num.partitions, \
     default.replication.factor, min.insync.replicas, delete.topic.enable, \
     unclean.leader.election.enable, and the other configs in docs/configs.md";
 
+/// The last step after every recovery or move.
 pub(super) const START: &str = "Start the voters, then the other brokers.";
 
 pub(super) fn print_steps(

@@ -54,18 +54,25 @@ pub(in crate::cli) struct MoveArgs {
 pub(in crate::cli) fn run(args: &MoveArgs) -> anyhow::Result<ExitCode> {
     args.to.as_deref().map_or(Ok(()), check_target)?;
     let files = node_files::read(&args.config)?;
+
+    // By default, the new voters keep the name of the current controller listener.
     let mut voters = args.voters.clone();
-    let listeners = files.values().flat_map(|file| file.controller_listeners());
-    voters.listener = voters.listener.or_else(|| { listeners }.next());
+    let mut listeners = files.values().flat_map(|file| file.controller_listeners());
+    voters.listener = voters.listener.or_else(|| listeners.next());
     let overrides = [&args.overrides[..], &args.unset].concat();
 
+    // Without directories, this is a dry run that checks only the configs.
     if args.sources.is_empty() {
         let mut quorum = node_files::quorum(&files);
         quorum.voters = voters.apply(&quorum)?;
-        let new = NewFiles::derive(&files, &quorum, &overrides)?;
+        let new_files = NewFiles::derive(&files, &quorum, &overrides)?;
         return Ok(report::print_lines(|out| {
-            new.print(out)?;
-            writeln!(out, "\nDry run: nothing was written. {}", new.verdict())
+            new_files.print(out)?;
+            writeln!(
+                out,
+                "\nDry run: nothing was written. {}",
+                new_files.verdict()
+            )
         }));
     }
 
@@ -81,40 +88,49 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> anyhow::Result<ExitCode> {
     })?;
     copies::check_complete(&plan, source, &copies)?;
 
-    // They warn of uncommitted records, which the new quorum may commit as any new leader does.
+    // The notes warn of uncommitted records. Those are no loss here: the new quorum commits them,
+    // as any new leader would.
     plan.kept.notes.clear();
     plan.has_folders = !files.is_empty();
     keep_directory_ids(&mut plan, &copies, &files)?;
-    let new = plan
+    let new_files = plan
         .has_folders
         .then(|| NewFiles::of_plan(&files, &plan, &overrides));
-    let new = new.transpose()?;
+    let new_files = new_files.transpose()?;
 
     if !args.dry_run {
         copies::check_stopped(&plan)?;
-        // The files come first: a folder with `meta.properties` is complete.
-        new.iter().try_for_each(|new| new.write(&plan))?;
+        // The config files come first, because `meta.properties` marks a folder as complete.
+        if let Some(new_files) = &new_files {
+            new_files.write(&plan)?;
+        }
         plan.write(phase)?;
-        new.iter()
-            .try_for_each(|new| new.copy_logs(&plan, &copies))?;
+        if let Some(new_files) = &new_files {
+            new_files.copy_logs(&plan, &copies)?;
+        }
     }
     Ok(report::print_lines(|out| {
-        print(&plan, source, new.as_ref(), args.dry_run, out)
+        print(&plan, source, new_files.as_ref(), args.dry_run, out)
     }))
 }
 
-/// A voter that is a broker too keeps its directory, and so the id by which partitions name it.
+/// Gives each new voter that is also a broker its current directory id, because partitions refer to
+/// its directory by that id.
 fn keep_directory_ids(plan: &mut Plan, copies: &[Copy<'_>], files: &Files) -> anyhow::Result<()> {
     let image = &plan.kept.image;
     let mut missing = Vec::new();
     for key in plan.new.voters.iter_mut().map(|voter| &mut voter.key) {
+        if image.broker(key.id).is_none() {
+            continue;
+        }
         let mut owners = copies.iter().map(|copy| copy.owner);
         match owners.find(|owner| owner.id == key.id && !owner.directory.is_nil()) {
-            _ if image.broker(key.id).is_none() => {}
             Some(owner) => *key = owner,
             None => missing.push(key.id),
         }
     }
+
+    // A static voter set has no directory ids.
     if missing.is_empty() || plan.new.is_static() {
         return Ok(());
     }
@@ -124,7 +140,8 @@ fn keep_directory_ids(plan: &mut Plan, copies: &[Copy<'_>], files: &Files) -> an
          the log directories of these brokers: {}",
         list(&missing)
     );
-    // Without the files, it is unknown whether these nodes stay brokers.
+    // Without their `server.properties`, it is unknown whether these nodes stay brokers, so only
+    // warn.
     if !files.is_empty() {
         bail!(problem);
     }
@@ -135,7 +152,7 @@ fn keep_directory_ids(plan: &mut Plan, copies: &[Copy<'_>], files: &Files) -> an
 fn print(
     plan: &Plan,
     source: &Path,
-    new: Option<&NewFiles<'_>>,
+    new_files: Option<&NewFiles<'_>>,
     is_dry_run: bool,
     out: &mut dyn Write,
 ) -> io::Result<()> {
@@ -145,33 +162,36 @@ fn print(
         OneLine(&source.to_string_lossy())
     )?;
     plan.print_facts(out)?;
-    if let Some(new) = new {
+    if let Some(new_files) = new_files {
         writeln!(out)?;
-        new.print(out)?;
-        writeln!(out, "\n{}", new.verdict())?;
+        new_files.print(out)?;
+        writeln!(out, "\n{}", new_files.verdict())?;
     }
+
     let time = iso_time(plan.kept.provenance.time);
-    match is_dry_run {
-        true => writeln!(
+    if is_dry_run {
+        writeln!(
             out,
             "\nDry run: nothing was written. Stop all nodes, copy their directories again, run \
              this without --dry-run, then:"
-        ),
-        false => writeln!(
+        )?;
+    } else {
+        writeln!(
             out,
             "\nWritten and verified. All metadata is kept if no node has run since {time}.\n\
              The offset and the epoch jump on purpose, so that no node mistakes an old log for the \
              new one. Next:"
-        ),
-    }?;
-    let Some(new) = new else {
+        )?;
+    }
+
+    let Some(new_files) = new_files else {
         print_steps(plan.steps_by_hand(), out)?;
         return writeln!(
             out,
             "With --config, this command also writes the new server.properties of all nodes."
         );
     };
-    let folders = new.ids().into_iter().map(|id| plan.directory(id));
+    let folders = new_files.ids().into_iter().map(|id| plan.directory(id));
     let apply = format!(
         "Copy each folder to its node: {}. On each node, run `kraftd apply FOLDER FILE` with the \
          path of the node's server.properties.",

@@ -46,7 +46,7 @@ impl Risk {
         )
     }
 
-    /// How to avoid the loss, as long as the folder is not applied.
+    /// Advice on how to avoid the loss, which the operator can follow until the folder is applied.
     fn alternative(&self) -> Option<String> {
         match self {
             Self::NewerLog { dir, .. } => Some(format!(
@@ -67,10 +67,10 @@ impl Risk {
 const DELETION: &str = "A running broker deletes the messages of each topic that the new quorum \
     lacks, so stop all brokers before you start this node";
 
-/// The fact, and what is at stake.
+/// Prints the fact, and the data that is at stake.
 impl fmt::Display for Risk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let named = |ids: &[NodeId]| {
+        let broker_list = |ids: &[NodeId]| {
             let noun = form(ids.len(), "broker", "brokers");
             format!("{noun} {}", list(ids))
         };
@@ -95,13 +95,13 @@ impl fmt::Display for Risk {
             Self::UnreachableBrokers(ids) => write!(
                 f,
                 "cannot reach {} to check for a running process. {DELETION}.",
-                named(ids)
+                broker_list(ids)
             ),
             Self::BrokersBesideVoter(ids, voter) => write!(
                 f,
                 "{} and voter {voter} are running. {DELETION}, unless voter {voter} already \
                  belongs to the new quorum.",
-                named(ids)
+                broker_list(ids)
             ),
         }
     }

@@ -11,37 +11,38 @@ use kraftd_shell::config::voters::parse_servers;
 use kraftd_shell::storage::backup::rebuild::Quorum;
 use kraftd_shell::storage::directory::random_id;
 
-/// A node id, and its address if that changes.
-type Entry = (NodeId, Option<HostPort>);
+/// A node id from the command line, with the node's address if that changes.
+type VoterEntry = (NodeId, Option<HostPort>);
 
 /// The options that change the voters.
 #[derive(Clone, Debug, Args)]
 pub(super) struct VoterArgs {
     /// The new voters, separated by commas; by default the old ones. An old voter needs no address.
     #[arg(long, value_name = "ID[@HOST:PORT]", value_delimiter = ',', value_parser = parse_voter)]
-    voters: Vec<Entry>,
+    voters: Vec<VoterEntry>,
     /// The new address of a voter; may be repeated.
     #[arg(long, value_name = "ID=HOST:PORT", value_parser = parse_endpoint)]
-    set_endpoint: Vec<Entry>,
+    set_endpoint: Vec<VoterEntry>,
     /// The first name in controller.listener.names, if it changes or the voters have several
     /// listeners.
     #[arg(long, value_name = "NAME")]
     pub(super) listener: Option<String>,
 }
 
-fn parse_voter(text: &str) -> anyhow::Result<Entry> {
+fn parse_voter(text: &str) -> anyhow::Result<VoterEntry> {
     let (id, address) = text.split_once('@').unzip();
-    entry(id.unwrap_or(text), address).context("write ID or ID@HOST:PORT, as in 1,4@ctl-4:9093")
+    parse_entry(id.unwrap_or(text), address)
+        .context("write ID or ID@HOST:PORT, as in 1,4@ctl-4:9093")
 }
 
-fn parse_endpoint(text: &str) -> anyhow::Result<Entry> {
+fn parse_endpoint(text: &str) -> anyhow::Result<VoterEntry> {
     let entry = text
         .split_once('=')
-        .and_then(|(id, address)| entry(id, Some(address)));
+        .and_then(|(id, address)| parse_entry(id, Some(address)));
     entry.context("write ID=HOST:PORT, as in 1=ctl-1:9093")
 }
 
-fn entry(id: &str, address: Option<&str>) -> Option<Entry> {
+fn parse_entry(id: &str, address: Option<&str>) -> Option<VoterEntry> {
     let id = NodeId(id.trim().parse().ok().filter(|id| *id >= 0)?);
     let Some(address) = address else {
         return Some((id, None));
@@ -51,24 +52,32 @@ fn entry(id: &str, address: Option<&str>) -> Option<Entry> {
 }
 
 impl VoterArgs {
-    /// The new voters. All get new directory ids, so that old disks do not count as voters.
+    /// Builds the new voter set. All voters get new directory ids, so that old disks do not count
+    /// as voters.
     pub(super) fn apply(&self, old: &Quorum) -> anyhow::Result<Vec<VoterNode>> {
         let mut voters = Vec::new();
         let mut addresses = BTreeSet::new();
         for (id, address) in self.entries(old)? {
-            let known = old.voters.iter().find(|voter| voter.key.id == id);
-            let mut voter = known.cloned().unwrap_or_else(|| Quorum::voter(id));
+            let old_voter = old.voters.iter().find(|voter| voter.key.id == id);
+            let mut voter = old_voter.cloned().unwrap_or_else(|| Quorum::voter(id));
             voter.key.directory = random_id();
             if let Some(HostPort { host, port }) = address {
-                // A voter reports its other listeners to the first leader.
+                // One listener is enough: a voter reports its others to the first leader.
                 voter.endpoints = vec![(self.listener(old)?, host, port)];
             }
-            let is_used = |name: &str| {
+
+            // A dynamic quorum takes the addresses from its voter set, so each voter needs one of
+            // its own.
+            let is_controller_listener = |name: &str| {
                 self.listener
                     .as_ref()
                     .is_none_or(|listener| listener.eq_ignore_ascii_case(name))
             };
-            match voter.endpoints.iter().find(|(name, ..)| is_used(name)) {
+            match voter
+                .endpoints
+                .iter()
+                .find(|(name, ..)| is_controller_listener(name))
+            {
                 None if !old.is_static() => {
                     bail!("voter {id} has no known address: write {id}@HOST:PORT in --voters");
                 }
@@ -81,6 +90,8 @@ impl VoterArgs {
         Ok(voters)
     }
 
+    /// The ids of the new voters, each with its address if `--voters` or `--set-endpoint` gives
+    /// one.
     fn entries(&self, old: &Quorum) -> anyhow::Result<BTreeMap<NodeId, Option<HostPort>>> {
         let mut entries: BTreeMap<_, _> = self.voters.iter().cloned().collect();
         if entries.len() < self.voters.len() {
@@ -92,6 +103,7 @@ impl VoterArgs {
         if entries.is_empty() {
             bail!("the source's metadata does not list the voters: pass --voters");
         }
+
         for (id, address) in &self.set_endpoint {
             match entries.insert(*id, address.clone()) {
                 None => bail!("node {id} is not a voter: add it with --voters"),
@@ -102,6 +114,7 @@ impl VoterArgs {
         Ok(entries)
     }
 
+    /// The name of the listener that a new address belongs to.
     fn listener(&self, old: &Quorum) -> anyhow::Result<String> {
         let endpoints = old.voters.iter().flat_map(|voter| &voter.endpoints);
         let mut names: BTreeSet<_> = endpoints.map(|(name, ..)| name.clone()).collect();
