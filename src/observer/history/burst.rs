@@ -28,21 +28,23 @@ pub fn is_bulk(batch: &Batch) -> bool {
 /// Whether `batch` is a part of a large change that lies far before the offset `end`. The timeline
 /// and the recent changes keep only the newest changes of partitions, so they skip most of these.
 pub fn is_old_bulk(batch: &Batch, end: Offset) -> bool {
-    /// More than the timeline keeps partitions: two restarts of a broker with 100,000 replicas.
+    /// The number of records that count as new. It is more than the timeline keeps partitions, and
+    /// equals two restarts of a broker with 100,000 replicas.
     const NEWEST_RECORDS: i64 = 500_000;
 
     is_bulk(batch) && end.0 - batch.end_offset().0 > NEWEST_RECORDS
 }
 
 pub struct Burst {
-    /// The last change without an event.
+    /// The offset of the last change that gets no event.
     pub last: Offset,
     /// The only partitions that events show; `None` if all need their replay.
     pub(super) shown: Option<HashSet<PartitionBytes>>,
 }
 
 impl Burst {
-    /// A burst has more than `most` changes. The last `kept` of them get their events.
+    /// Finds a burst: more than `most` changes of partitions in these batches. Only the last `kept`
+    /// of them get events.
     pub fn find(batches: &[Batch], most: usize, kept: usize) -> Option<Self> {
         let records: usize = batches.iter().map(|batch| batch.count() as usize).sum();
         if records <= most {
@@ -83,7 +85,7 @@ impl Burst {
         })
     }
 
-    /// No change of a partition in `batch` gets an event.
+    /// A burst that covers all of `batch`, so that none of its changes of partitions gets an event.
     pub(in crate::observer) fn of_whole(batch: &Batch) -> Self {
         Self {
             last: batch.last_offset(),
@@ -98,7 +100,8 @@ impl Burst {
         }
     }
 
-    /// False if `batch` has only routine changes of partitions that no event shows.
+    /// Whether `batch` needs a replay. It does not if it has only routine changes of partitions
+    /// that no event shows.
     pub(in crate::observer) fn needs_batch(&self, batch: &Batch) -> bool {
         let Some(shown) = &self.shown else {
             return true;
@@ -116,7 +119,8 @@ impl Burst {
     }
 }
 
-/// The gap after a loss changes each partition with a whole record. A new one has epoch 0.
+/// Whether the record changes an existing partition. The epoch bump after a loss does that with a
+/// whole partition record, which differs from that of a new partition by its epoch above 0.
 const fn is_change(record: &Record) -> bool {
     match record {
         Record::Partition(it) => it.partition_epoch > 0,
@@ -127,7 +131,8 @@ const fn is_change(record: &Record) -> bool {
 /// The index and the topic id of a partition.
 type PartitionBytes = [u8; 20];
 
-/// Both records of a partition have these bytes after frame, type and version.
+/// Reads the index and the topic id from an encoded partition record or partition change record.
+/// Both have them right after the frame, the type and the version.
 fn partition(value: &[u8]) -> Option<PartitionBytes> {
     value.get(3..)?.first_chunk().copied()
 }

@@ -53,7 +53,7 @@ pub enum Subject {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sentence {
     pub subject: Subject,
-    /// With the space or colon that follows the subject.
+    /// The words after the subject, with the space or colon that separates them from it.
     pub rest: String,
 }
 
@@ -97,7 +97,7 @@ impl Sentence {
     }
 }
 
-/// "User:shop from 10.0.0.7", on one line.
+/// The principal and the address of a request on one line, as in "User:shop from 10.0.0.7".
 pub fn requester(by: &Audit) -> String {
     format!("{} from {}", OneLine(&by.principal), quote(&by.address))
 }
@@ -170,14 +170,14 @@ fn precedes_effects(change: &Change) -> bool {
 /// One cause with its effects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
-    /// Of its last event.
+    /// The offset of the line's last event.
     pub offset: Offset,
     pub time: Timestamp,
-    /// That of the cause, or `partition`.
+    /// The kind of the causing change, or `partition` if the line has no cause.
     pub kind: &'static str,
     pub sentence: Sentence,
     pub by: Option<Arc<Audit>>,
-    /// Elections among its effects that may have lost messages. The sentence names them.
+    /// How many of the effects are elections that may have lost messages. The sentence names them.
     pub unclean: usize,
     /// A client has requested the change, but the log does not say which.
     pub lacks_requester: bool,
@@ -188,7 +188,7 @@ pub struct Line {
 struct Draft {
     line: Line,
     began: Timestamp,
-    /// Otherwise the line has only changes of partitions.
+    /// Whether the line begins with a cause. If not, it has only changes of partitions.
     has_cause: bool,
     effects: [usize; EFFECTS.len()],
     /// The topics whose replicas have changed.
@@ -241,7 +241,9 @@ impl Draft {
     fn absorb(&mut self, event: &Event) -> bool {
         let is_near =
             self.line.by == event.by && self.line.time.0.abs_diff(event.time.0) <= GROUP_MS;
-        if let Some(own) = self.throttles.as_mut().filter(|_| is_near)
+
+        if is_near
+            && let Some(own) = &mut self.throttles
             && let Some(next) = Throttles::of(&event.change).filter(|it| it.are_set == own.are_set)
         {
             own.add(next);
@@ -285,7 +287,9 @@ impl Draft {
     }
 
     fn finish(self) -> Line {
-        let (mut line, total) = (self.line, self.effects.iter().sum::<usize>());
+        let total: usize = self.effects.iter().sum();
+        let mut line = self.line;
+
         let counted = self.effects.iter().zip(EFFECTS).filter(|it| *it.0 > 0);
         let counted = counted.map(|(total, (noun, verb))| count(total, noun) + verb);
         let unclean = (line.unclean > 0).then(|| count(line.unclean, "unclean election"));
@@ -313,6 +317,7 @@ impl Draft {
                 .chain(doubts)
                 .chain(emptied),
         );
+
         let sentence = &mut line.sentence;
         if let Some(throttles) = self.throttles.filter(|it| it.changes > 1) {
             (sentence.subject, sentence.rest) = (Subject::None, throttles.words());
@@ -340,14 +345,17 @@ pub struct Causes<'a> {
 }
 
 impl<'a> Causes<'a> {
-    /// A broker's change that `filter` rejects still appears as the cause of those it accepts.
+    /// Creates a builder for the lines that `filter` accepts. A broker's change that it rejects
+    /// still appears as the cause of accepted changes.
     pub const fn new(filter: &'a Filter) -> Self {
         Self { filter, open: None }
     }
 
     /// The lines of events in the order of the log, the oldest first.
     pub fn lines<'e>(filter: &'a Filter, events: impl IntoIterator<Item = &'e Event>) -> Vec<Line> {
-        let (mut causes, events) = (Self::new(filter), Vec::from_iter(events));
+        let mut causes = Self::new(filter);
+        let events = Vec::from_iter(events);
+
         let batches = events.chunk_by(|a, b| a.time == b.time);
         let mut lines = Vec::from_iter(batches.flat_map(|it| causes.push(it.iter().copied())));
         lines.extend(causes.finish());
@@ -357,10 +365,13 @@ impl<'a> Causes<'a> {
     /// Adds the events of the next batch, and returns the lines that are complete.
     pub fn push<'e>(&mut self, batch: impl IntoIterator<Item = &'e Event>) -> Vec<Line> {
         let events = Vec::from_iter(batch.into_iter().filter(|it| !is_noise(&it.change)));
-        let (mut lines, mut previous, mut open_cause) = (Vec::new(), None, None);
+        let mut lines = Vec::new();
+        let mut previous = None;
+        let mut open_cause = None;
         let positions =
             (0..events.len()).filter(|at| matches!(events[*at].change, Change::Broker(..)));
         let mut brokers = positions.peekable();
+
         for (at, event) in events.iter().enumerate() {
             previous = brokers.next_if_eq(&at).or(previous);
             let partition = event.change.partition();
@@ -371,10 +382,12 @@ impl<'a> Causes<'a> {
                     && (broker.change.broker()).is_some_and(|id| event.change.is_about_broker(id))
             };
             let next = brokers.peek().copied().filter(|it| is_cause(it, false));
-            let cause = match partition.is_some() {
-                true => next.or_else(|| previous.filter(|it| is_cause(it, true))),
-                false => Some(at),
+            let cause = if partition.is_some() {
+                next.or_else(|| previous.filter(|it| is_cause(it, true)))
+            } else {
+                Some(at)
             };
+
             let head = cause.map_or(*event, |at| events[at]);
             if !self.filter.accepts(&event.change) && !self.filter.accepts(&head.change) {
                 continue;
@@ -382,6 +395,7 @@ impl<'a> Causes<'a> {
             if self.open.as_mut().is_some_and(|it| it.absorb(event)) {
                 continue;
             }
+
             let continues = match cause {
                 Some(_) => open_cause == cause,
                 None => self.open.as_ref().is_some_and(|it| it.accepts(event)),
@@ -397,7 +411,7 @@ impl<'a> Causes<'a> {
         lines
     }
 
-    /// The last line.
+    /// Completes the line that is still open, if there is one.
     pub fn finish(self) -> Option<Line> {
         self.open.map(Draft::finish)
     }

@@ -21,7 +21,7 @@ pub(in crate::observer) const LARGE_TOPIC_PARTITIONS: usize = 500;
 /// The last events of a log. They include all that can break clients.
 #[derive(Clone, Debug, Default)]
 pub struct ChangeLog {
-    /// The oldest first.
+    /// The events, the oldest first.
     pub(in crate::observer) events: Vec<Arc<Event>>,
     /// Events up to this time may be missing. `None` if none is.
     pub(in crate::observer) missing_until: Option<Timestamp>,

@@ -1,8 +1,8 @@
 //! The differences between two images: topics created, configuration values changed, leaders moved.
 //!
-//! Each difference has the path of its node in the tree ([`crate::observer::tree`]) and a text. In JSON it
-//! also has the values before and after; for an entry in both images only the fields that differ. A
-//! created or deleted topic is one difference, including its partitions.
+//! Each difference has the path of its node in the tree ([`crate::observer::tree`]) and a text. In
+//! JSON it also has the values before and after; for an entry in both images only the fields that
+//! differ. A created or deleted topic is one difference, including its partitions.
 
 use std::io::{self, Write};
 
@@ -46,11 +46,10 @@ impl Changes<'_> {
     /// # Errors
     /// If writing to `out` fails.
     pub fn write_json_of(&self, topic: Option<&str>, out: &mut dyn Write) -> io::Result<()> {
-        let (from, to) = (
-            provenance_json(self.before.1),
-            provenance_json(self.after.1),
-        );
+        let from = provenance_json(self.before.1);
+        let to = provenance_json(self.after.1);
         write!(out, r#"{{"from":{from},"to":{to},"changes":["#)?;
+
         let mut first = true;
         self.each_of(topic, &mut |difference| {
             let comma = if std::mem::take(&mut first) { "" } else { "," };
@@ -85,11 +84,13 @@ impl Changes<'_> {
             let text = one_line(&difference.text(Style::Full));
             writeln!(out, "{sign} {path}  {text}")
         })?;
+
         let count = match count {
             0 => "no difference".to_owned(),
             _ => counted(count, "change"),
         };
-        let (from, to) = (self.before.1.offset, self.after.1.offset);
+        let from = self.before.1.offset;
+        let to = self.after.1.offset;
         writeln!(
             out,
             "{count} between the state after offset {from} and after offset {to}"
@@ -105,32 +106,39 @@ impl Changes<'_> {
 
     pub(crate) fn any(&self, is_wanted: impl Fn(&Change) -> bool) -> bool {
         // An error ends the search.
-        let mut sink = |change| match is_wanted(&change) {
-            true => Err(io::ErrorKind::Other.into()),
-            false => Ok(()),
+        let mut sink = |change| {
+            if is_wanted(&change) {
+                return Err(io::ErrorKind::Other.into());
+            }
+            Ok(())
         };
         self.each(&mut sink).is_err()
     }
 
     /// Passes every difference to `sink`, sorted by type and then by name.
     pub(crate) fn each(&self, sink: Sink<'_>) -> io::Result<()> {
-        let (before, after) = (self.before.0.settled(), self.after.0.settled());
+        let before = self.before.0.settled();
+        let after = self.after.0.settled();
         let diff = before.diff(after);
+
         let features = diff.features.iter();
         let features = features.map(|it| Change::Feature(it.key.to_owned(), Pair::of(it, |it| it)));
         let migration = diff.zk_migration.iter();
         let brokers = diff.brokers.iter();
         let controllers = diff.controllers.iter();
         let quotas = diff.quotas.iter().map(|it| {
-            let (entity, key) = (it.key.entity.clone(), it.key.key.to_owned());
+            let entity = it.key.entity.clone();
+            let key = it.key.key.to_owned();
             Change::Quota(entity, key, Pair::of(it, |it| it))
         });
-        let (ids, acls) = (diff.next_producer_id.iter(), diff.acls.iter());
+        let ids = diff.next_producer_id.iter();
+        let acls = diff.acls.iter();
         let scram = diff.scram.iter();
         let tokens = diff.tokens.iter().map(|it| {
             let values = self.masked(it, |token| Leaf::Token(it.key, token));
             Change::Token(it.key.to_owned(), values)
         });
+
         features
             .chain(migration.map(|it| Change::Migration(Pair::of(it, |it| it))))
             .chain(brokers.map(|it| Change::Broker(it.key, Pair::of(it, Broker::clone).into())))
@@ -148,7 +156,8 @@ impl Changes<'_> {
             .try_for_each(sink)
     }
 
-    /// Secrets are compared before they are masked.
+    /// The values of a credential or a token before and after, as JSON. Secrets are compared before
+    /// they are masked.
     fn masked<'v, K, V: Copy>(
         &self,
         change: &diff::Change<K, V>,
@@ -163,19 +172,26 @@ impl Changes<'_> {
         let ConfigKey { kind, name, key } = change.key;
         let topic = diff.topics.binary_search_by_key(&name, |it| it.name);
         let is_whole = topic.is_ok_and(|at| diff.topics[at].kind() != TopicChangeKind::Changed);
-        let (name, is_secret) = (name.to_owned(), is_secret_config(kind, key));
+        let is_secret = is_secret_config(kind, key);
         let is_hidden = is_secret && !self.show_secrets;
+        let config_kind = if kind == configs::TOPIC && is_whole {
+            ConfigKind::WithTopic
+        } else if is_secret {
+            ConfigKind::Secret
+        } else {
+            ConfigKind::Plain
+        };
+
         Change::Config(ConfigChange {
-            resource: ConfigResource { kind, name },
+            resource: ConfigResource {
+                kind,
+                name: name.to_owned(),
+            },
             key: key.to_owned(),
             values: Pair::of(change, |it| {
                 if is_hidden { REDACTED } else { it }.to_owned()
             }),
-            kind: match is_secret {
-                _ if kind == configs::TOPIC && is_whole => ConfigKind::WithTopic,
-                true => ConfigKind::Secret,
-                false => ConfigKind::Plain,
-            },
+            kind: config_kind,
             topic_id: None,
         })
     }
@@ -183,13 +199,16 @@ impl Changes<'_> {
 
 /// The creation or deletion of a topic, or else the changes of its partitions.
 fn topic(change: &TopicChange<'_>) -> impl Iterator<Item = Change> {
-    let kept = change
-        .after
-        .filter(|_| change.kind() == TopicChangeKind::Changed);
+    let kept = if change.kind() == TopicChangeKind::Changed {
+        change.after
+    } else {
+        None
+    };
     let whole = kept.is_none().then(|| {
         let [before, after] = [change.before, change.after].map(|it| it.map(Definition::of));
         Change::Topic(change.name.to_owned(), Pair { before, after }.into())
     });
+
     let id = kept.map(|it| it.id());
     let partitions = change.partitions.iter().map_while(move |it| {
         let both = it.before.zip(it.after);

@@ -26,7 +26,7 @@ use crate::observer::tree::{Provenance, iso_time};
 /// One committed change.
 #[derive(Clone, Debug)]
 pub struct Event {
-    /// The record that completes the change. Several events can have the same.
+    /// The offset of the record that completes the change. Several events can have the same offset.
     pub offset: Offset,
     pub time: Timestamp,
     pub change: Change,
@@ -35,7 +35,7 @@ pub struct Event {
     /// The event adds the first ACL of a resource; see [`is_first_acl`].
     pub(in crate::observer) adds_first_acl: bool,
     epoch: Epoch,
-    /// All subscribers share it.
+    /// The event's JSON line, which is rendered once for all subscribers.
     line: OnceLock<String>,
 }
 
@@ -82,11 +82,11 @@ pub struct Feed {
 /// Records of a batch whose changes are found with one comparison.
 struct Group {
     before: Image,
-    /// If `before` is only an [`excerpt`]: that with the records.
+    /// The excerpt with the group's records applied, if `before` is only an [`excerpt`].
     after: Option<Image>,
-    /// Its last record.
+    /// The position of the group's last record.
     at: Provenance,
-    /// The topic that it creates.
+    /// The topic that the group creates.
     topic: Option<(Uuid, String)>,
     /// The offset of each changed partition.
     partitions: BTreeMap<(Uuid, i32), Offset>,
@@ -123,7 +123,7 @@ impl Feed {
         }
     }
 
-    /// With the changes of an open transaction.
+    /// The feed's image, including the changes of an open transaction.
     pub const fn image(&self) -> &Image {
         self.replayer.image()
     }
@@ -202,7 +202,8 @@ impl Feed {
     /// Continues with the image of a snapshot, because the log before it is missing. Reports the
     /// gap, and with `compares` its net changes, if the image before it is known.
     pub fn jump(&mut self, image: Image, at: Provenance, compares: bool, events: &mut Vec<Event>) {
-        let (first, last) = (self.position(), at.offset);
+        let first = self.position();
+        let last = at.offset;
         if first <= last {
             let is_known = compares && self.end() == first;
             events.push(Event::new(at, Change::Gap(first, last, is_known)));
@@ -215,6 +216,7 @@ impl Feed {
                 );
             }
         }
+
         self.adopt(image, last.next());
     }
 }
@@ -228,7 +230,7 @@ struct Collector<'a> {
     show_secrets: bool,
     group: Option<Group>,
     audits: BTreeMap<Offset, Arc<Audit>>,
-    /// By the offset of their elections.
+    /// The rescues in the batch, by the offset of their elections.
     rescues: BTreeMap<Offset, Rescue>,
     comparisons: BTreeMap<Offset, Comparison>,
     events: Vec<Event>,
@@ -447,7 +449,8 @@ fn excerpt(image: &Image, record: &Record) -> Option<Image> {
             return image.topic_config(&it.name).is_none().then(Image::empty);
         }
         Record::Config(it) => {
-            let (kind, name) = (it.resource_type, it.resource_name.clone());
+            let kind = it.resource_type;
+            let name = it.resource_name.clone();
             let map = image.config(&configs::ConfigResource { kind, name });
             let value = map.and_then(|map| map.get(&it.name)).map(str::to_owned);
             Some(
@@ -469,6 +472,7 @@ fn excerpt(image: &Image, record: &Record) -> Option<Image> {
         }
         _ => return None,
     };
+
     let mut excerpt = Image::empty();
     if let Some(record) = known {
         excerpt.replay(&record, Offset::ZERO).ok()?;

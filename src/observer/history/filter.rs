@@ -24,12 +24,13 @@ pub const KINDS: [&str; 13] = [
 pub struct Filter {
     pub topic: Option<String>,
     pub broker: Option<i32>,
-    /// Any of these, unless it is empty.
+    /// The kinds of events to select. An empty list selects all kinds.
     pub kinds: Vec<String>,
 }
 
 impl Filter {
-    /// Records that are missing or unreadable may have been about anything.
+    /// Whether the filter selects this change. It selects missing and unreadable records, which may
+    /// have been about anything.
     pub fn accepts(&self, change: &Change) -> bool {
         change.is_unknown()
             || ((self.topic.as_ref()).is_none_or(|it| change.is_about_topic(it))

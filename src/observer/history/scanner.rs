@@ -25,16 +25,17 @@ use crate::observer::tree::secrets::{REDACTED, is_secret_config};
 /// After so many changes within the window, the scanner skips to the last so many records of the
 /// log. That bounds its time and memory, and still finds the newest changes.
 pub(in crate::observer) const CHANGES_MAX: usize = 5_000;
-/// More than a summary shows of a config value.
+/// The number of characters that the scanner keeps of a config value, which is more than a summary
+/// shows.
 const VALUE_CHARS_MAX: usize = 200;
 
-/// Gets each record before the image does.
+/// Finds the changes that can break clients. It sees each record before the image applies it.
 #[derive(Debug)]
 pub(in crate::observer) struct ChangeScanner {
     /// The records below this offset are those of the snapshot.
     log_start: Offset,
     window_start: Timestamp,
-    /// The first of the last [`CHANGES_MAX`] records.
+    /// The offset of the first of the log's last [`CHANGES_MAX`] records.
     tail_start: Offset,
     log: ChangeLog,
     /// The changes of the open metadata transaction.
@@ -47,7 +48,7 @@ pub(in crate::observer) struct ChangeScanner {
 #[derive(Debug)]
 struct Creation {
     topic_id: Uuid,
-    /// Of the last record before the partitions.
+    /// The position of the last record before the topic's partitions.
     position: Provenance,
 }
 
@@ -74,8 +75,8 @@ impl Creation {
         is_own
     }
 
-    /// `None` unless the topic is large. As in the history, the event has the last partition's
-    /// offset.
+    /// The event of the topic's creation, or `None` unless the topic is large. As in the history,
+    /// the event has the last partition's offset.
     fn into_event(self, image: &Image) -> Option<Event> {
         let topic = image.topic_by_id(self.topic_id)?;
         if topic.partition_count() < LARGE_TOPIC_PARTITIONS {
@@ -104,7 +105,7 @@ const fn position_of(step: &Step) -> Provenance {
 }
 
 impl ChangeScanner {
-    /// For a replay that has not begun.
+    /// Creates a scanner for a replay that has not begun.
     pub(in crate::observer) fn of(replay: &Replay<'_>) -> Self {
         let log_start = replay.checkpoint().map_or(Offset::ZERO, |id| id.offset);
         let mut scanner = Self::new(log_start, replay.last_offset(), replay.end_time());
@@ -116,7 +117,7 @@ impl ChangeScanner {
         scanner
     }
 
-    /// For a log whose last record has the offset `last` and the time `end`.
+    /// Creates a scanner for a log whose last record has the offset `last` and the time `end`.
     pub(in crate::observer) fn new(log_start: Offset, last: Offset, end: Timestamp) -> Self {
         Self {
             log_start,
@@ -128,7 +129,7 @@ impl ChangeScanner {
         }
     }
 
-    /// `image` does not have the record of `step` yet.
+    /// Notes what the record of `step` changes. `image` must not have that record yet.
     pub(in crate::observer) fn scan(&mut self, image: &Image, step: &Step) {
         let record = &step.record.record;
         if step.offset < self.log_start {
@@ -202,7 +203,7 @@ impl ChangeScanner {
         }
     }
 
-    /// `image` has all records.
+    /// Returns the changes that were found. `image` must have all records.
     pub(in crate::observer) fn finish(mut self, image: &Image) -> ChangeLog {
         self.end_creation(image);
         self.log
@@ -226,7 +227,8 @@ fn is_candidate(image: &Image, record: &Record) -> bool {
     }
 }
 
-/// Each new ACL costs one lookup, so only its resource pattern is copied.
+/// Whether no other ACL covers the resource of `added`. Each new ACL costs one lookup, so only its
+/// resource pattern is copied.
 fn is_first_of_its_resource(image: &Image, added: &AccessControlEntryRecord) -> bool {
     let pattern = Acl {
         resource_type: added.resource_type,

@@ -18,17 +18,28 @@ pub(super) struct Throttles {
 }
 
 impl Throttles {
-    /// `None` unless the change is to a throttle of one broker or topic.
+    /// The throttle that a change sets or removes. `None` unless it changes a throttle of one
+    /// broker or topic.
     pub(super) fn of(change: &Change) -> Option<Self> {
         let Change::Config(it) = change else {
             return None;
         };
-        let broker = change
-            .broker()
-            .filter(|_| THROTTLE_RATES.contains(&&*it.key));
-        let topic = change.topic().filter(|_| THROTTLED.contains(&&*it.key));
-        let rate = it.values.after.as_deref();
-        let rate = rate.filter(|_| broker.is_some() && it.kind == ConfigKind::Plain);
+
+        let is_rate = THROTTLE_RATES.contains(&&*it.key);
+        let is_replica_list = THROTTLED.contains(&&*it.key);
+        let broker = if is_rate { change.broker() } else { None };
+        let topic = if is_replica_list {
+            change.topic()
+        } else {
+            None
+        };
+        let shows_rate = broker.is_some() && it.kind == ConfigKind::Plain;
+        let rate = if shows_rate {
+            it.values.after.as_deref()
+        } else {
+            None
+        };
+
         (broker.is_some() || topic.is_some()).then(|| Self {
             are_set: it.values.after.is_some(),
             changes: 1,
@@ -57,8 +68,9 @@ impl Throttles {
     }
 }
 
-/// `topic a` or `topics a, b`.
+/// Names after their noun, as in `topic a` or `topics a, b`. `None` without a name.
 pub(super) fn named(noun: &str, names: &BTreeSet<impl std::fmt::Display>) -> Option<String> {
-    let (total, names) = (names.len(), Vec::from_iter(names));
+    let total = names.len();
+    let names = Vec::from_iter(names);
     (total > 0).then(|| format!("{noun}{} {}", form(total, "", "s"), examples(&names, total)))
 }

@@ -26,7 +26,7 @@ struct LargeCommits {
 pub struct Activity(ArcSwapOption<LargeCommits>);
 
 impl Activity {
-    /// Only one thread calls this.
+    /// Notes a commit of this many records. Only one thread calls this.
     pub(super) fn note_commit(&self, records: i64, now: Instant) {
         if records < BURST_RECORDS {
             return;
@@ -42,7 +42,7 @@ impl Activity {
         (now - commits.last < CALM_TIME).then_some(commits.first)
     }
 
-    /// False in the first seconds of a burst.
+    /// Whether a search in the background may run. It may not in the first seconds of a burst.
     pub fn allows_search(&self, now: Instant) -> bool {
         self.burst_start(now)
             .is_none_or(|start| now - start >= WAIT_MAX)

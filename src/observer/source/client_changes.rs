@@ -24,7 +24,8 @@ use crate::observer::history::client_events::{
 use crate::observer::history::feed::Event;
 use crate::observer::tree::{iso_time, names};
 
-/// More lines would bury the verdict; `kraftd history` has the rest.
+/// The maximum number of changes that are shown. More lines would bury the verdict, and `kraftd
+/// history` has the rest.
 const SHOWN_MAX: usize = 3;
 
 impl ChangeLog {
@@ -74,7 +75,7 @@ impl ChangeLog {
 /// The changes within `WINDOW_MS` that can break clients.
 #[derive(Clone, Debug)]
 pub struct RecentChanges {
-    /// The newest first.
+    /// The changes to show, the newest first.
     pub shown: Vec<RecentChange>,
     /// The number of those that are known, but not shown.
     more: usize,
@@ -203,7 +204,7 @@ impl RecentChanges {
         }
     }
 
-    /// "2 more", if not all changes are shown.
+    /// The words for the changes that are not shown, such as "2 more". `None` if all are shown.
     pub fn more(&self) -> Option<String> {
         if self.more == 0 {
             return None;
@@ -273,7 +274,8 @@ fn can_break_clients(change: &Change) -> bool {
     }
 }
 
-/// The list does not show the return of such an ACL, so its deletion would be a false lead.
+/// Whether the change deletes an ACL that exists again. The list does not show its return, so the
+/// deletion would be a false lead.
 fn is_of_restored_acl(change: &Change, acls: &Acls) -> bool {
     let Change::Acl(_, acl) = change else {
         return false;
@@ -294,7 +296,8 @@ fn is_of_broker_min_isr(change: &Change) -> bool {
         if config.resource.kind == configs::BROKER && config.key == MIN_ISR)
 }
 
-/// As the filters of `kraftd history`, plus the cluster-wide defaults that apply to the scope.
+/// Whether the change concerns the scope: by the filters of `kraftd history`, or as a cluster-wide
+/// default that applies to it.
 fn concerns(change: &Change, scope: Scope<'_>) -> bool {
     let default_key = match change {
         Change::Config(config) if config.resource == ConfigResource::all_brokers() => {

@@ -45,7 +45,7 @@ impl Span<'_> {
 /// What is known after all events.
 #[derive(Debug)]
 pub struct History {
-    /// `None` for a source without records.
+    /// Where the history begins. `None` for a source without records.
     pub start: Option<Start>,
     /// The state at the end of the source; with [`Span::topic`], only what is about that topic.
     pub end: Past,
@@ -66,7 +66,9 @@ pub fn read<'a>(
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<History, Failure> {
     let since = span.since.map_or(Target::Offset(Offset::ZERO), |it| it.0);
-    let (target, mut start) = (span.end.map_or(Target::Newest, Target::Offset), None);
+    let target = span.end.map_or(Target::Newest, Target::Offset);
+
+    let mut start = None;
     let end = past::load_with(path.into(), since, target, |replay| {
         start = Start::of(replay);
         follow(replay, span, sink, progress)
@@ -81,7 +83,8 @@ pub fn read<'a>(
 /// As [`past::load`].
 pub fn read_recent(path: &Path, end: Offset, sink: Sink<'_>) -> Result<Option<Offset>, Failure> {
     let mut skipped = None;
-    let (since, target) = (Target::Offset(Offset::ZERO), Target::Offset(end.prev()));
+    let since = Target::Offset(Offset::ZERO);
+    let target = Target::Offset(end.prev());
 
     past::load_with(path.into(), since, target, |replay| {
         let mut feed = feed_after_checkpoint(replay, None, &mut |_, _| ())?;
@@ -189,9 +192,10 @@ struct OfTopic<'a>(Option<&'a str>);
 
 impl Visitor for OfTopic<'_> {
     fn before(&mut self, image: &Image, record: &Record, _: Offset) -> Admission {
-        match is_needed(self.0, image, record) {
-            true => Admission::Replay,
-            false => Admission::Ignore,
+        if is_needed(self.0, image, record) {
+            Admission::Replay
+        } else {
+            Admission::Ignore
         }
     }
 }

@@ -11,7 +11,7 @@ use kraftd_shell::storage::reader::Cursor;
 /// The result of [`LogFollower::read`].
 #[derive(Debug)]
 pub enum Read {
-    /// At least one, and about 1 MiB at most.
+    /// The next batches: at least one, and about 1 MiB at most.
     Batches(Vec<Batch>),
     /// The next records are deleted or replaced. To go on, [skip](LogFollower::skip_to) them.
     Missing { until: Offset },
@@ -40,7 +40,7 @@ impl LogFollower {
         }
     }
 
-    /// Never moves back.
+    /// Moves the position forward to `offset`, but never back.
     pub fn skip_to(&mut self, offset: Offset) {
         self.next = self.next.max(offset);
     }

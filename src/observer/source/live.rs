@@ -53,7 +53,7 @@ pub struct Sampled {
 #[derive(Debug)]
 pub struct Live {
     published: Arc<ArcSwap<Published>>,
-    /// With the time of its publication.
+    /// The node's status, with the time of its publication.
     status: ArcSwap<(Arc<Status>, Instant)>,
     commits: watch::Sender<Offset>,
     activity: Activity,
@@ -78,7 +78,7 @@ struct Judged {
 }
 
 impl Live {
-    /// `dir` is the partition's directory.
+    /// Creates the shared state of a node whose metadata partition is in `dir`.
     pub fn new(published: Arc<ArcSwap<Published>>, dir: PathBuf) -> Self {
         let commits = watch::Sender::new(published.load().end);
         Self {
@@ -104,7 +104,8 @@ impl Live {
         self.published.load_full()
     }
 
-    /// Renewed four times a second, and when role or leader change.
+    /// The node's status, which is renewed four times a second, and when the role or the leader
+    /// changes.
     pub fn status(&self) -> Arc<Status> {
         self.status_now().0
     }
@@ -127,7 +128,7 @@ impl Live {
         &self.activity
     }
 
-    /// Filled only while HTTP is on.
+    /// The newest events, which are collected only while HTTP is on.
     pub const fn recent(&self) -> &Recent {
         &self.recent
     }
@@ -178,7 +179,8 @@ impl Live {
         }
     }
 
-    /// The brokers' value until this node has measured it.
+    /// Sets the `min.insync.replicas` that is assumed for the brokers until this node has measured
+    /// it.
     pub fn assume_min_isr(&self, value: Option<usize>) {
         self.min_isr.store(value.map(Arc::new));
     }
@@ -187,14 +189,18 @@ impl Live {
     /// of them restarts. `own` is a user's statement to an observer, or only a guess from the file
     /// of a controller.
     pub fn min_isr(&self, own: Option<usize>) -> Option<usize> {
-        let stated = own.filter(|_| self.status().only_observes);
+        let stated = if self.status().only_observes {
+            own
+        } else {
+            None
+        };
         stated
             .or_else(|| self.source.get().broker_view()?.min_isr.value().copied())
             .or_else(|| self.min_isr.load().as_deref().copied())
             .or(own)
     }
 
-    /// Only one thread calls this at a time.
+    /// Changes this node's report about itself. Only one thread calls this at a time.
     pub fn update_report(&self, change: impl FnOnce(&mut NodeReport)) {
         let mut report = NodeReport::clone(&self.report.load());
         change(&mut report);
@@ -230,7 +236,7 @@ impl Live {
         &self.voters
     }
 
-    /// Changes only if the image comes from the brokers.
+    /// Where the image comes from. That changes only if it comes from the brokers.
     pub const fn source(&self) -> &Refreshed<Source> {
         &self.source
     }
@@ -259,6 +265,7 @@ impl Live {
                 ..facts
             };
         }
+
         let published = self.published();
         let answers = answers(
             status,
@@ -274,18 +281,20 @@ impl Live {
             },
             expiring: status.expiring.clone(),
         };
+
         let mut facts = ClusterFacts::new(answers, Some(node));
         doubt_voters(&mut facts);
         facts.source.offset = Some(published.end.prev());
-        let levels = status
-            .incomplete
-            .as_ref()
-            .filter(|_| !status.lacks_content());
+        let levels = if status.lacks_content() {
+            None
+        } else {
+            status.incomplete.as_ref()
+        };
         facts.source.unknown_level = levels.and_then(|skipped| skipped.reasons.last().cloned());
         facts
     }
 
-    /// The same with the node's own measurements.
+    /// The facts of [`Self::quorum_facts`], and this node's own measurements.
     pub fn facts(&self, status: &Arc<Status>) -> ClusterFacts {
         let mut facts = self.quorum_facts(status);
         facts.sampling = self.sampled.load().map(|found| Suspects {
@@ -307,7 +316,7 @@ impl Live {
         })));
     }
 
-    /// After a change of the mode, the old result is no answer.
+    /// The last result of the protections' checks, or `None` if the mode has changed since then.
     fn protections(&self) -> Option<Arc<[Standing]>> {
         let last = self.protections.load_full()?;
         if last.mode.as_deref() == own::stored(&self.published().image, PROTECTIONS) {

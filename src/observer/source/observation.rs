@@ -23,16 +23,18 @@ use crate::observer::tree::{Leaf, Provenance};
 #[derive(Clone)]
 pub struct Metadata {
     pub image: Image,
-    /// Only with the log, its offset is that of the cluster.
+    /// The image's position. Its offset is that of the cluster only if the image comes from the
+    /// log.
     pub provenance: Provenance,
-    /// For a command, empty until [`Observation::count`].
+    /// The counts of the partitions by condition. For a command, they are empty until
+    /// [`Observation::count`].
     pub counts: Arc<Counts>,
-    /// Empty for an earlier state, and until the log is read.
+    /// The timeline of the image. It is empty for an earlier state, and until the log is read.
     pub timeline: Arc<Timeline>,
 }
 
 impl Metadata {
-    /// Without a log.
+    /// The metadata of an image that does not come from a log.
     pub fn of(image: Image) -> Self {
         Self {
             image,
@@ -126,7 +128,7 @@ impl Observation {
         &self.metadata.image
     }
 
-    /// `None` without the log.
+    /// The position of the image in the log, or `None` if it does not come from the log.
     pub fn position(&self) -> Option<Provenance> {
         match self.cluster.source.kind {
             SourceKind::Log | SourceKind::Files { .. } => Some(self.metadata.provenance),
@@ -150,9 +152,11 @@ impl Observation {
         health::why_not_ready(self.status.as_ref()?, applied, self.now)
     }
 
-    /// The gravest first.
+    /// The reasons why this observation may differ from the cluster, the gravest first.
     pub fn doubts(&self) -> Vec<Doubt> {
-        let (source, status) = (&self.cluster.source, self.status.as_deref());
+        let source = &self.cluster.source;
+        let status = self.status.as_deref();
+
         let mut all = Vec::from_iter(self.why_not_ready().map(Doubt::NotReady));
         match &source.kind {
             SourceKind::Log => {}
@@ -170,6 +174,7 @@ impl Observation {
                 all.extend((!view.knows_acls).then_some(Doubt::HiddenAcls));
             }
         }
+
         let lacks_records = source.lacks_records || status.is_some_and(Status::lacks_content);
         all.extend(lacks_records.then_some(Doubt::LacksRecords));
         let is_too_new = source.unknown_level.is_some()
@@ -249,6 +254,8 @@ impl Observation {
         })
     }
 
+    /// Answers whether the nodes of the question can be stopped safely.
+    ///
     /// # Errors
     /// A sentence if a node or the rack does not exist.
     pub fn can_stop(&self, mut question: stop::Question<'_>) -> Result<stop::Answer, Failure> {

@@ -23,7 +23,7 @@ enum Stage {
 pub struct OnDemand(watch::Sender<Stage>);
 
 impl OnDemand {
-    /// There is work, which waits for a request.
+    /// Notes that there is work, which waits for a request.
     pub fn defer(&self) {
         self.0.send_replace(Stage::Deferred);
     }
@@ -39,7 +39,7 @@ impl OnDemand {
         let _ = stages.wait_for(|stage| *stage != Stage::Deferred).await;
     }
 
-    /// The work has ended, with or without success.
+    /// Notes that the work has ended, with or without success.
     pub fn finish(&self) {
         self.0.send_replace(Stage::Done);
     }

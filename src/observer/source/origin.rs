@@ -19,7 +19,7 @@ pub enum Origin {
         dir: PathBuf,
         name: PathBuf,
     },
-    /// A copy, which is deleted with this value.
+    /// A copy of a running cluster's log, which is deleted when this value is dropped.
     Cluster {
         servers: String,
         dir: TempDir,
@@ -54,7 +54,7 @@ impl Origin {
         }
     }
 
-    /// After all files, or after what the cluster has committed.
+    /// The end of the metadata: after all files, or after what the cluster has committed.
     fn end(&self) -> At {
         At(self.committed().map_or(Target::Newest, Target::Offset))
     }
@@ -69,7 +69,7 @@ impl Origin {
         self.read_past(|path| past::load_past_levels(path, self.end(), progress))
     }
 
-    /// The same with [`Past::timeline`] and [`Past::changes`].
+    /// The image at the end, with [`Past::timeline`] and [`Past::changes`].
     pub fn load_with_timeline(&self, progress: Progress<'_>) -> Result<Past, Failure> {
         self.read_past(|path| {
             let until = self.committed().map_or(Offset(i64::MAX), Offset::next);
@@ -91,7 +91,8 @@ impl Origin {
         })
     }
 
-    /// The files of a copy do not show how far the cluster has committed.
+    /// Reads an image, and adds how far the cluster has committed, which the files of a copy do not
+    /// show.
     fn read_past(
         &self,
         read: impl FnOnce(NamedPath<'_>) -> Result<Past, Failure>,

@@ -25,12 +25,12 @@ use crate::observer::history::client_events::{ChangeLog, WINDOW_MS};
 use crate::observer::history::scanner::ChangeScanner;
 use crate::observer::tree::{Provenance, iso_time};
 
-/// Where to stop.
+/// The point in the log at which a replay stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct At(pub Target);
 
 impl At {
-    /// After everything.
+    /// The point after all records.
     pub const NEWEST: Self = Self(Target::Newest);
 }
 
@@ -38,7 +38,7 @@ impl At {
 /// records.
 const FIRST_MS: i64 = 1_000_000_000_000;
 
-/// The year 10000.
+/// The start of the year 10000, in milliseconds since 1970.
 const END_MS: i64 = 253_402_300_800_000;
 const DAY_MS: i64 = 86_400_000;
 
@@ -87,7 +87,7 @@ fn parse(text: &str, now: Timestamp) -> Result<At, ParseAtError> {
     }
 }
 
-/// In milliseconds.
+/// Parses an age such as `90s` into milliseconds.
 fn parse_age(text: &str) -> Option<i64> {
     let text = text.strip_prefix('-').unwrap_or(text);
     let (count, unit) = text.split_at(text.find(|it: char| !it.is_ascii_digit())?);
@@ -104,14 +104,19 @@ fn parse_time(text: &str, now: Timestamp) -> Option<i64> {
     if let Ok(time) = text.parse::<jiff::Timestamp>() {
         return Some(time.as_millisecond());
     }
+
     let utc = |text: &str| {
         let local: civil::DateTime = text.parse().ok()?;
         let zoned = local.to_zoned(TimeZone::UTC).ok()?;
         Some(zoned.timestamp().as_millisecond())
     };
+
     utc(text).or_else(|| {
-        let of_day = utc(&format!("1970-01-01T{text}"));
-        let of_day = of_day.filter(|_| text.contains(':') && !text.contains(['+', '-']))?;
+        let is_time_of_day = text.contains(':') && !text.contains(['+', '-']);
+        if !is_time_of_day {
+            return None;
+        }
+        let of_day = utc(&format!("1970-01-01T{text}"))?;
         Some(now.0 - (now.0 - of_day).rem_euclid(DAY_MS))
     })
 }
@@ -120,12 +125,13 @@ fn parse_time(text: &str, now: Timestamp) -> Option<i64> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Start {
     pub offset: Offset,
-    /// Of that record, or of the one before it.
+    /// The time of the first record, or of the one before it.
     pub time: Timestamp,
 }
 
 impl Start {
-    /// Of the files at `path`; `None` if they have no records or cannot be read.
+    /// Reads where the history of the files at `path` begins. `None` if they have no records or
+    /// cannot be read.
     pub fn read<'a>(path: impl Into<NamedPath<'a>>) -> Option<Self> {
         Self::of(&Source::open(path).ok()?.replay(Target::Newest).ok()?)
     }
@@ -134,7 +140,7 @@ impl Start {
         replay.oldest().map(|(offset, time)| Self { offset, time })
     }
 
-    /// Whether `point` is earlier.
+    /// Whether the history begins after `point`.
     pub fn follows(self, At(point): At) -> bool {
         match point {
             Target::Newest => false,
@@ -143,14 +149,15 @@ impl Start {
         }
     }
 
-    /// The oldest state.
+    /// The point of the oldest state that the history has.
     pub fn state(self) -> At {
         At(Target::Offset(self.offset.prev().max(Offset::ZERO)))
     }
 
-    /// "History starts at 21:40:02 UTC (offset 0)."
+    /// The start as a sentence, such as "History starts at 21:40:02 UTC (offset 0)."
     pub fn sentence(self, now: Timestamp) -> String {
-        let (time, offset) = (clock(self.time, now), number(self.offset));
+        let time = clock(self.time, now);
+        let offset = number(self.offset);
         format!("History starts at {time} (offset {offset}).")
     }
 }
@@ -167,7 +174,7 @@ pub fn offset_at(path: &Path, time: Timestamp) -> Option<Offset> {
 pub struct Past {
     /// The image without an open metadata transaction.
     pub image: Image,
-    /// Its offset, epoch and time.
+    /// The image's offset, epoch and time.
     pub provenance: Provenance,
     /// Warnings for the user, one sentence each.
     pub notes: Vec<String>,
@@ -177,9 +184,11 @@ pub struct Past {
     pub lacks_records: bool,
     /// A feature level that this release does not know, as a clause.
     pub unknown_level: Option<String>,
-    /// Ends at the image. Empty unless it was requested, and the log reaches that offset.
+    /// The timeline up to the image. It is empty unless it was requested, and the log reaches that
+    /// offset.
     pub timeline: Timeline,
-    /// Ends at the image. Empty unless the timeline was requested.
+    /// The changes that can break clients, up to the image. They are empty unless the timeline was
+    /// requested.
     pub changes: ChangeLog,
 }
 
@@ -212,7 +221,8 @@ pub fn load<'a>(
 }
 
 impl Past {
-    /// For a command that copies or changes the metadata, or shows all of it.
+    /// Rejects an image with an unknown feature level, for a command that copies or changes the
+    /// metadata, or shows all of it.
     ///
     /// # Errors
     /// A newer Kafka release has written the metadata.
@@ -299,6 +309,7 @@ pub(super) fn load_with(
     // Read before the log is opened, because a running process can commit more meanwhile.
     let mark = commit_file::read(&location.partition.join(COMMIT_FILE));
     let mark = mark.ok().flatten().map(|mark| mark.commit.offset);
+
     let source = Source::open(path)?;
     let mut replay = source.replay_since(reach, target)?;
     let image = read(&mut replay)?;
@@ -310,6 +321,7 @@ pub(super) fn load_with(
     if let Some((epoch, time)) = replay.newest() {
         (provenance.epoch, provenance.time) = (epoch, time);
     }
+
     // If the user requested an offset and gets it, no records are missing.
     let is_open_end = !matches!(target, Target::Offset(_));
     let mut lacks_records = is_open_end && !source.unusable.is_empty();
@@ -325,11 +337,13 @@ pub(super) fn load_with(
             );
         }
         lacks_records |= is_open_end && !is_torn;
-        notes.push(match is_torn {
-            true => format!("{}.", damage.sentence),
-            false => format!("later records are missing: {}.", damage.sentence),
+        notes.push(if is_torn {
+            format!("{}.", damage.sentence)
+        } else {
+            format!("later records are missing: {}.", damage.sentence)
         });
     }
+
     if let Some(known) = provenance.committed
         && target == Target::Newest
         && known > provenance.offset
@@ -353,6 +367,7 @@ pub(super) fn load_with(
     notes.extend(image.has_omitted_fields().then(|| omitted.to_owned()));
     notes.extend(open_transaction(&image, provenance));
     notes.extend(uncommitted(&source, target, provenance));
+
     let mut past = Past {
         image: image.settled().clone(),
         provenance,
@@ -386,14 +401,16 @@ fn replay_all(
     progress: &mut dyn FnMut(u64, u64),
     mut inspect: impl FnMut(&Image, &Step),
 ) -> Result<Replayer, Failure> {
-    /// Few enough for the processor's cache, and enough for rare handovers between the threads.
+    /// The records of one handover between the threads: few enough for the processor's cache, and
+    /// enough to make handovers rare.
     const STEPS_MAX: usize = 1_024;
 
     let begin = replay.checkpoint().map_or_else(String::new, |id| {
         format!(" (the replay started with {})", checkpoint_name(id))
     });
-    let (mut replayer, (total_bytes, _)) =
-        (Replayer::empty(OnFault::SkipLevels), replay.progress());
+    let mut replayer = Replayer::empty(OnFault::SkipLevels);
+    let (total_bytes, _) = replay.progress();
+
     let decode = |decoded: &mut Decoded| -> Result<bool, Failure> {
         decoded.steps.clear();
         replay.fill(&mut decoded.steps, STEPS_MAX)?;

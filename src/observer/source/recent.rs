@@ -10,7 +10,7 @@ use super::past::Start;
 use crate::observer::history::change::Change;
 use crate::observer::history::feed::Event;
 
-/// Limits of each ring.
+/// The maximum number of events in each ring.
 pub const EVENTS_MAX: usize = 2_000;
 const BYTES_MAX: usize = 2 << 20;
 
@@ -32,7 +32,8 @@ struct Kept {
     is_closed: bool,
 }
 
-/// Roughly the memory of an event. Changes of partitions come in bursts, so they are not rendered.
+/// The approximate memory of an event. Changes of partitions come in bursts, so they are not
+/// rendered to measure them.
 fn size(event: &Event) -> usize {
     match &event.change {
         Change::Partition(it) => it
@@ -48,15 +49,18 @@ fn size(event: &Event) -> usize {
 impl Kept {
     fn add(&mut self, events: impl Iterator<Item = Arc<Event>>) {
         for event in events {
-            let (offset, time) = (event.offset, event.time);
+            let offset = event.offset;
+            let time = event.time;
             if offset == Offset::ZERO {
                 self.start = Some(Start { offset, time });
             }
-            // It would displace the others.
+
+            // An event of this size would displace the others.
             if size(&event) > BYTES_MAX / 8 {
                 self.complete_from = self.complete_from.max(offset.next());
                 continue;
             }
+
             let is_partition = event.change.partition().is_some();
             let (ring, bytes) = &mut self.rings[usize::from(is_partition)];
             *bytes += size(&event);
@@ -65,7 +69,8 @@ impl Kept {
                 && let Some(oldest) = ring.pop_front()
             {
                 *bytes -= size(&oldest);
-                let (offset, time) = (oldest.offset.next(), oldest.time);
+                let offset = oldest.offset.next();
+                let time = oldest.time;
                 self.complete_from = self.complete_from.max(offset);
                 if !is_partition {
                     self.start = Some(Start { offset, time });
@@ -85,18 +90,18 @@ impl Recent {
         self.last.send_replace(last);
     }
 
-    /// The feed has left out changes of partitions up to this offset.
+    /// Notes that the feed has left out changes of partitions up to this offset.
     pub fn skip(&self, last: Offset) {
         let mut kept = self.lock();
         kept.complete_from = kept.complete_from.max(last.next());
     }
 
-    /// The feed has no events below `offset`.
+    /// Notes that the feed has no events below `offset`.
     pub fn begin_at(&self, offset: Offset) {
         self.lock().complete_from = offset;
     }
 
-    /// The feed begins here, and there is no older log.
+    /// Notes that the feed begins at `start`, and that there is no older log.
     pub fn start_at(&self, start: Start) {
         let mut kept = self.lock();
         (kept.complete_from, kept.start) = (start.offset, Some(start));
@@ -104,7 +109,9 @@ impl Recent {
 
     /// Adds the events of `older`, which end where these begin, at the offset `begin`.
     pub fn prepend(&self, older: &Self, begin: Offset) {
-        let (mut merged, mut kept) = (std::mem::take(&mut *older.lock()), self.lock());
+        let mut merged = std::mem::take(&mut *older.lock());
+        let mut kept = self.lock();
+
         if kept.complete_from > begin {
             merged.complete_from = kept.complete_from;
         }
@@ -146,7 +153,7 @@ impl Recent {
         (events, offset.next() >= kept.complete_from)
     }
 
-    /// The log has lost some of these events, and no further ones come.
+    /// Ends the feed, because the log has lost some of its events.
     pub fn close(&self) {
         self.lock().is_closed = true;
         self.last.send_modify(|_| ());

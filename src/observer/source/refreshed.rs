@@ -33,7 +33,7 @@ impl<T> Refreshed<T> {
         self.wanted.notified().await;
     }
 
-    /// `began` is the start of the renewal, if it has covered all parts.
+    /// Publishes a renewed value. `began` is the start of the renewal, if it has covered all parts.
     pub fn publish(&self, value: T, began: Option<Instant>) {
         self.value.store(Arc::new(value));
         if began.is_some() {

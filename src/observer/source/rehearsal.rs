@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use super::events;
 use super::past::{self, Past, Target};
 
-/// The rules log what they decide, as if it happened.
+/// Runs `work` without log output, because the rules log what they decide as if it had happened.
 pub fn silently<T>(work: impl FnOnce() -> T) -> T {
     tracing::subscriber::with_default(tracing::subscriber::NoSubscriber::new(), work)
 }
@@ -35,10 +35,9 @@ pub fn read<'a>(
 ) -> Result<(Rehearsal, Past), Failure> {
     let path = path.into();
     let mut rehearsal = None;
-    let (since, target) = (
-        Target::Offset(Offset::ZERO),
-        end.map_or(Target::Newest, Target::Offset),
-    );
+    let since = Target::Offset(Offset::ZERO);
+    let target = end.map_or(Target::Newest, Target::Offset);
+
     let mut first = Offset::ZERO;
     let mut past = past::load_with(path, since, target, |replay| {
         first = replay.checkpoint().map_or(Offset::ZERO, |id| id.offset);
@@ -53,6 +52,7 @@ pub fn read<'a>(
         }
         Ok(Image::empty())
     })?;
+
     if oldest_start(path.path).is_some_and(|it| it < first) {
         past.lacks_records = true;
         (past.notes).push(format!(
@@ -108,7 +108,7 @@ pub fn json(report: &Report) -> Value {
     })
 }
 
-/// Three lines: where, and both versions.
+/// A difference in three lines: where it is, and both decisions.
 pub fn lines(it: &Difference) -> [String; 3] {
     let show = |found: &Option<VersionedRecord>| match found {
         Some(it) => format!("{} {}", it.record.name(), it.record.json(it.version)),

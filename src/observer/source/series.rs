@@ -25,13 +25,14 @@ const BURST_MS: u64 = 1_000;
 /// How far back the series reaches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
-    /// To the snapshot with which the node has started. That needs no further image.
+    /// The series begins at the snapshot with which the node has started, which needs no further
+    /// image.
     NodeStart,
-    /// To the oldest state that the files have.
+    /// The series begins at the oldest state that the files have.
     Oldest,
 }
 
-/// Reads the log on demand, so commits cost nothing.
+/// Builds the series of a running node. It reads the log on demand, so commits cost nothing.
 pub struct SeriesFollower {
     /// The state at the node's start, which can save the load of a snapshot.
     initial: Option<Arc<Published>>,
@@ -45,12 +46,12 @@ struct Reading {
     recorder: Recorder,
     log: LogFollower,
     unread: VecDeque<Batch>,
-    /// The recorder has no image.
+    /// Whether the recorder has released its image for a burst.
     is_paused: bool,
 }
 
 impl SeriesFollower {
-    /// `min_isr` is the value in the brokers' files, if known.
+    /// Creates a follower. `min_isr` is the value in the brokers' `server.properties`, if known.
     pub const fn new(initial: Arc<Published>, min_isr: Option<usize>) -> Self {
         Self {
             initial: Some(initial),
@@ -122,7 +123,8 @@ impl SeriesFollower {
             && reading.is_paused
             && !published.has_open_transaction
         {
-            let (epoch, time) = (published.last_epoch, published.last_timestamp);
+            let epoch = published.last_epoch;
+            let time = published.last_timestamp;
             reading.recorder.skip_to(counts, published.end, epoch, time);
             reading.log.skip_to(published.end);
             reading

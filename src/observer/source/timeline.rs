@@ -15,7 +15,7 @@ use kraftd_shell::storage::reader::{Item, MetadataFile, Role, Source};
 use super::follower::{LogFollower, Read};
 use crate::observer::history::burst::is_old_bulk;
 
-/// Reads of about 1 MiB in one call of [`Follower::catch_up`].
+/// The maximum number of reads, each of about 1 MiB, in one call of [`Follower::catch_up`].
 const READS_MAX: usize = 8;
 
 /// The timeline of the files at `path` below `until`. Damage counts as a gap.
@@ -126,9 +126,10 @@ impl Follower {
 
     /// The timeline of an image that ends at `end`; an empty one if the log is not read that far.
     pub fn up_to(&self, end: Offset) -> Arc<Timeline> {
-        match self.timeline.end() == end {
-            true => Arc::clone(&self.timeline),
-            false => Arc::default(),
+        if self.timeline.end() == end {
+            Arc::clone(&self.timeline)
+        } else {
+            Arc::default()
         }
     }
 }

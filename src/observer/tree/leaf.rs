@@ -23,11 +23,11 @@ pub enum Leaf<'a> {
     Broker(&'a Broker),
     /// The value of a configuration key.
     Config {
-        /// The type of the resource.
+        /// The type of the config resource.
         kind: i8,
-        /// The key.
+        /// The name of the config.
         key: &'a str,
-        /// Its value.
+        /// The value of the config.
         value: &'a str,
     },
     /// A controller's registration.
@@ -132,7 +132,7 @@ fn controller_json(controller: &Controller) -> Value {
     })
 }
 
-/// Sorted by name, as in Java.
+/// The listeners of a node as JSON, sorted by name like those of Kafka's metadata shell.
 fn listeners(endpoints: &[Endpoint]) -> Value {
     let mut sorted: Vec<_> = endpoints.iter().collect();
     sorted.sort_by_key(|endpoint| &endpoint.name);
@@ -177,7 +177,7 @@ pub(super) const fn recovery_state(is_recovering: bool) -> &'static str {
     }
 }
 
-/// Of two objects, keeps the fields in which their `unmasked` forms differ.
+/// Reduces two JSON objects to the fields in which their `unmasked` forms differ.
 pub(in crate::observer) fn differing(
     mut shown: [Option<Value>; 2],
     unmasked: &[Option<Value>; 2],
@@ -200,7 +200,7 @@ pub(crate) fn provenance_json(provenance: Provenance) -> Value {
     })
 }
 
-/// JSON has no infinity and no NaN; records may contain them.
+/// A quota's value as JSON. A record can contain infinity or NaN, for which JSON has no number.
 fn quota_json(value: f64) -> Value {
     serde_json::Number::from_f64(value)
         .map_or_else(|| Value::from(value.to_string()), Value::Number)

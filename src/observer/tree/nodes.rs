@@ -28,7 +28,7 @@ use super::provenance::Provenance;
 pub struct View<'a> {
     /// The image. An open metadata transaction in it is not shown.
     pub image: &'a Image,
-    /// Its position in the log.
+    /// The image's position in the log.
     pub provenance: Provenance,
     /// Whether secrets are shown.
     pub show_secrets: bool,
@@ -438,7 +438,7 @@ fn number(name: &str) -> Option<i32> {
 pub struct Unknown {
     /// The missing name.
     pub name: String,
-    /// The path of its parent; empty for the root.
+    /// The path of the missing node's parent, which is empty for the root.
     pub path: String,
     /// Whether the parent is a leaf.
     pub is_leaf: bool,
@@ -469,10 +469,12 @@ impl fmt::Display for Unknown {
             count,
             ..
         } = self;
-        let place = match path.is_empty() {
-            true => "the image".to_owned(),
-            false => one_line(path),
+        let place = if path.is_empty() {
+            "the image".to_owned()
+        } else {
+            one_line(path)
         };
+
         write!(f, "{name:?} does not exist in {place}")?;
         match (count, near.is_empty()) {
             _ if self.is_leaf => f.write_str(", which is a value"),

@@ -39,12 +39,13 @@ impl Provenance {
         if published.end == Offset::ZERO {
             return Self::NONE;
         }
+
         let offset = published.end.prev();
         Self {
             offset,
             epoch: published.last_epoch,
             time: published.last_timestamp,
-            committed: Some(offset).filter(|_| !published.is_provisional),
+            committed: (!published.is_provisional).then_some(offset),
         }
     }
 }

@@ -55,15 +55,14 @@ fn scalar(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
         Value::String(text) => one_line(text),
-        Value::Array(values) => match values.is_empty() {
-            true => "-".to_owned(),
-            false => values.iter().map(scalar).collect::<Vec<_>>().join(", "),
-        },
+        Value::Array(values) if values.is_empty() => "-".to_owned(),
+        Value::Array(values) => values.iter().map(scalar).collect::<Vec<_>>().join(", "),
         Value::Object(fields) => {
             if let (2, Some(min), Some(max)) = (fields.len(), fields.get("min"), fields.get("max"))
             {
                 return format!("{min}..{max}");
             }
+
             let each = fields.iter();
             let each = each.map(|(name, value)| format!("{name}={}", scalar(value)));
             each.collect::<Vec<_>>().join(" ")

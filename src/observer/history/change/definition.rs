@@ -8,7 +8,8 @@ use kraftd_core::types::format::list;
 
 use crate::observer::tree::secrets::is_secret_config;
 
-/// Linux rejects an argument of more than 128 KiB.
+/// The maximum length of a replica assignment in a command. Linux rejects an argument of more than
+/// 128 KiB.
 const ASSIGNMENT_BYTES_MAX: usize = 120_000;
 
 /// What `kafka-topics.sh --create` needs.
@@ -18,27 +19,29 @@ pub struct Definition {
     /// Whether a reassignment ran, which also changes the order of the replicas.
     pub was_moving: bool,
     pub partitions: usize,
-    /// Of the partition with the most.
+    /// The highest number of replicas that a partition has.
     pub replicas: usize,
-    /// As `--replica-assignment` takes it: `1:2,2:3`, without replicas that a reassignment was
-    /// adding. `None` if it is too long for that, or the partitions differ in their replica count.
+    /// The replicas in the syntax of `--replica-assignment`, such as `1:2,2:3`, without those that
+    /// a reassignment was adding. `None` if it is too long for that, or the partitions differ in
+    /// their replica count.
     pub assignment: Option<String>,
     pub configs: Vec<(String, String)>,
     /// The other keys of the topic. Their values may be secrets.
     pub unknown_keys: Vec<String>,
-    /// Those with a replica.
+    /// The brokers with a replica of the topic.
     pub brokers: BTreeSet<i32>,
 }
 
 impl Definition {
-    /// Roughly the memory of its texts.
+    /// The approximate memory that the definition's texts take.
     pub(in crate::observer) fn bytes(&self) -> usize {
         let configs = self.configs.iter().map(|(key, it)| key.len() + it.len());
         let configs = configs.chain(self.unknown_keys.iter().map(String::len));
         self.assignment.as_ref().map_or(0, String::len) + configs.sum::<usize>()
     }
 
-    /// Only the id, the number of partitions and the brokers, which is much faster.
+    /// A definition with only the topic's id, its number of partitions and its brokers, which is
+    /// much faster to build.
     pub(in crate::observer::history) fn outline(topic: TopicRef<'_>) -> Self {
         let mut brokers = BTreeSet::new();
         for (_, partition) in topic.partitions() {
@@ -54,7 +57,8 @@ impl Definition {
     }
 
     pub(in crate::observer::history) fn of(topic: TopicRef<'_>) -> Self {
-        let (mut assignment, mut counts) = (String::new(), BTreeSet::new());
+        let mut assignment = String::new();
+        let mut counts = BTreeSet::new();
         let mut brokers = BTreeSet::new();
         for (_, partition) in topic.partitions() {
             brokers.extend(partition.replicas());
@@ -68,11 +72,13 @@ impl Definition {
         }
         let is_usable = counts.len() == 1 && assignment.len() <= ASSIGNMENT_BYTES_MAX;
         assignment.pop();
+
         let set = topic.config().into_iter();
         let set = set.flat_map(|map| map.iter());
         let keys = set.clone().map(|it| it.0);
         let unknown = keys.filter(|key| is_secret_config(configs::TOPIC, key));
         let set = set.filter(|(key, _)| !is_secret_config(configs::TOPIC, key));
+
         Self {
             id: topic.id(),
             brokers,

@@ -64,7 +64,7 @@ impl Change {
         })
     }
 
-    /// Empty if the image did not change.
+    /// The path of the entry in the tree. It is empty if the image did not change.
     pub fn path(&self) -> String {
         let path = self.place().map(|(dir, name)| format!("{dir}/{name}"));
         path.unwrap_or_default()
@@ -101,12 +101,12 @@ impl Change {
         }
     }
 
-    /// `added`, `removed` or `changed`.
+    /// What happened to the entry: `added`, `removed` or `changed`.
     pub fn verb(&self) -> &'static str {
         verb(&self.values().map(Option::unwrap_or_default))
     }
 
-    /// All keys but the text.
+    /// The change as a JSON object, with all keys but its text.
     pub(super) fn fields(&self) -> Value {
         let values = self.values().map(Option::unwrap_or_default);
         let mut fields = json!({"change": verb(&values), "type": self.kind(), "path": self.path()});

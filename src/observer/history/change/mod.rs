@@ -26,7 +26,7 @@ pub use self::words::Style;
 /// The type of an ACL's resource that is a topic.
 const ACL_TOPIC: i8 = 2;
 
-/// `None` is an entry that does not exist.
+/// The values of an entry before and after a change. `None` means that the entry does not exist.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pair<T> {
     pub before: Option<T>,
@@ -35,7 +35,8 @@ pub struct Pair<T> {
 
 impl<T> Pair<T> {
     pub(super) fn of<K, V: Copy>(change: &diff::Change<K, V>, own: impl Fn(V) -> T) -> Self {
-        let (before, after) = (change.before.map(&own), change.after.map(&own));
+        let before = change.before.map(&own);
+        let after = change.after.map(&own);
         Self { before, after }
     }
 
@@ -60,21 +61,21 @@ pub enum Change {
     Migration(Pair<ZkMigration>),
     Broker(NodeId, Box<Pair<Broker>>),
     Controller(NodeId, Box<Pair<Controller>>),
-    /// Created or deleted, with all its partitions.
+    /// A topic was created or deleted, with all its partitions.
     Topic(String, Box<Pair<Definition>>),
     Partition(Box<PartitionChange>),
     Config(ConfigChange),
     Quota(QuotaEntity, String, Pair<f64>),
     ProducerIds(Pair<i64>),
     Acl(Uuid, Box<Pair<Acl>>),
-    /// Of credentials and tokens, only the fields that differ are kept.
+    /// A SCRAM credential has changed. As for a token, only the fields that differ are kept.
     Scram(ScramKey, Pair<Value>),
     Token(String, Pair<Value>),
     // The others do not change the image.
     Leader(NodeId, Epoch),
     KraftVersion(u16),
     Voters(Vec<VoterNode>),
-    /// Why a record was skipped.
+    /// A record was skipped, for this reason.
     Unknown(String),
     /// The first and the last missing record, and whether their net changes follow.
     Gap(Offset, Offset, bool),
@@ -86,7 +87,7 @@ pub struct PartitionChange {
     pub topic_id: Uuid,
     pub index: PartitionId,
     pub values: Pair<PartitionValue>,
-    /// Those that differ; none for an added or removed partition.
+    /// The fields that differ. An added or removed partition has none.
     pub fields: Vec<PartitionField>,
     /// The new leader may lack acknowledged messages.
     pub is_unclean: bool,
@@ -132,14 +133,14 @@ pub struct ConfigChange {
     pub key: String,
     pub values: Pair<String>,
     pub kind: ConfigKind,
-    /// Of a topic in the log: a later topic can have the same name.
+    /// The id of the topic, if the change comes from the log. A later topic can have the same name.
     pub topic_id: Option<Uuid>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigKind {
     Plain,
-    /// Set or removed together with its topic.
+    /// The config was set or removed together with its topic.
     WithTopic,
     Secret,
 }

@@ -13,9 +13,9 @@ use crate::observer::tree::{names, text};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {
-    /// Complete, for `diff` and JSON.
+    /// A complete text, for `diff` and JSON.
     Full,
-    /// After the name of the entry, without random ids and leader epochs.
+    /// A short text that follows the name of the entry, without random ids and leader epochs.
     Line,
 }
 
@@ -29,6 +29,7 @@ impl Change {
     pub fn text(&self, style: Style) -> String {
         let is_full = style == Style::Full;
         let join = |clauses: Vec<String>| clauses.join(if is_full { "; " } else { ", " });
+
         // These words continue the kind of the entry.
         let predicate = match self {
             Self::Broker(_, it) => match it.both() {
@@ -48,13 +49,15 @@ impl Change {
             Self::Token(_, it) => presence(it, ["created", "removed", "renewed or changed"]),
             _ => return self.clause(style),
         };
-        match is_full {
-            true => format!("{} {predicate}", self.kind()),
-            false => predicate,
+
+        if is_full {
+            format!("{} {predicate}", self.kind())
+        } else {
+            predicate
         }
     }
 
-    /// For changes whose words need no subject.
+    /// The text of a change whose words need no subject.
     fn clause(&self, style: Style) -> String {
         match self {
             Self::Config(it) if it.kind == ConfigKind::Plain && style == Style::Line => {
@@ -206,6 +209,7 @@ fn changed_partition(change: &PartitionChange, is_full: bool) -> Vec<String> {
         return Vec::new();
     };
     fields.sort_by_key(|it| !matches!(it, F::Leader | F::LeaderEpoch));
+
     let list = |name: &str, old: &[i32], new: &[i32]| field(name, numbers(old), numbers(new));
     let how = election(change);
     let isr = match change.isr_change() {
@@ -215,6 +219,7 @@ fn changed_partition(change: &PartitionChange, is_full: bool) -> Vec<String> {
         (false, false) => "ISR reordered",
     };
     let epoch = || field("leader epoch", a.leader_epoch, b.leader_epoch);
+
     let clauses = fields.iter().filter_map(|it| {
         Some(match it {
             F::Leader => {
@@ -223,9 +228,10 @@ fn changed_partition(change: &PartitionChange, is_full: bool) -> Vec<String> {
                     (old, -1) => format!("leader {old} lost, has none"),
                     (old, new) => format!("leader moved from {old} to {new}{how}"),
                 };
-                match is_full && fields.contains(&F::LeaderEpoch) {
-                    true => format!("{what}, {}", epoch()),
-                    false => what,
+                if is_full && fields.contains(&F::LeaderEpoch) {
+                    format!("{what}, {}", epoch())
+                } else {
+                    what
                 }
             }
             F::LeaderEpoch if fields.contains(&F::Leader) => return None,

@@ -8,7 +8,8 @@ use kraftd_diagnosis::remedies::Action;
 
 use super::step::Step;
 
-/// Adds the note to each such step, and turns its command into a comment.
+/// Adds a note to each step that removes a resource's last ACL or adds its first one, and turns the
+/// command into a comment.
 pub(super) fn mark(now: &Acls, steps: &mut [Step<'_>]) {
     let remedies = steps.iter().flat_map(|step| &step.remedies);
     let removed = HashSet::<Acl>::from_iter(remedies.filter_map(|remedy| match &remedy.action {

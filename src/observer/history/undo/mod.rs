@@ -58,6 +58,7 @@ pub fn steps<'e>(
         quotas: BTreeMap::new(),
         acls: HashMap::new(),
     };
+
     let mut events = Vec::from_iter(events.into_iter().filter(|it| is_relevant(&it.change)));
     let grown = |it: &'e Event| Some(&it.change.partition()?.topic);
     events.dedup_by(|a, b| grown(a).is_some() && grown(a) == grown(b));
@@ -65,9 +66,11 @@ pub fn steps<'e>(
     let passing = net::Passing::of(if topic.is_some() { &[] } else { &events });
     let is_deletion = |it: &Change| matches!(it, Change::Topic(_, it) if it.before.is_some());
     events.retain(|it| !passing.has(&it.change) || is_deletion(&it.change));
+
     let at = Bootstrap::of_script(now);
     let step = |event: &'e Event| {
-        let (mut remedies, mut notes) = (Vec::new(), Vec::new());
+        let mut remedies = Vec::new();
+        let mut notes = Vec::new();
         if passing.has(&event.change) {
             let note = "Not undone: the topic was also created within the listed changes; use \
                 --topic to get the command that recreates it.";
@@ -81,6 +84,7 @@ pub fn steps<'e>(
                 at,
             };
         }
+
         for action in state.undo(&event.change, &mut notes) {
             let remedy = action.map(Remedy::from);
             match remedy.and_then(|it| it.commands(at).map(|_| it)) {
@@ -97,6 +101,7 @@ pub fn steps<'e>(
             at,
         }
     };
+
     let mut steps = net::of(events.into_iter().map(step).collect());
     steps
         .iter_mut()
@@ -141,7 +146,7 @@ pub fn deletion<'e>(
 /// What the steps so far have learned about a topic.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Topic {
-    /// With its former id.
+    /// The script recreates the topic, which had this id.
     Restored(Uuid),
     /// Older changes belong to an earlier topic of this name.
     Other,
@@ -196,7 +201,9 @@ impl<'e> State<'_, 'e> {
         if known.is_some() || self.now.topic_by_name(name).is_some() {
             return Err(NotUndone::NameReused);
         }
-        let (obstacle, needed) = (self.why_not_assigned(definition), definition.replicas);
+
+        let obstacle = self.why_not_assigned(definition);
+        let needed = definition.replicas;
         let brokers = self.now.brokers().values();
         let mut usable = brokers.filter(|it| it.has_uncordoned_dir());
         let total = usable.clone().count();
@@ -212,11 +219,13 @@ impl<'e> State<'_, 'e> {
         if 1 + definition.configs.len() + definition.partitions > RECORDS_PER_OPERATION_MAX {
             return Err(NotUndone::TooManyRecords);
         }
+
         self.topics.insert(name, Topic::Restored(definition.id));
         for (key, value) in &definition.configs {
             let key = (ConfigResource::topic(name), &**key);
             self.configs.insert(key, Some(value.clone()));
         }
+
         notes.push("The topic will be empty: its messages do not come back.".to_owned());
         if definition.was_moving {
             notes.push(
@@ -226,6 +235,7 @@ impl<'e> State<'_, 'e> {
             );
         }
         notes.extend(obstacle.map(|why| format!("The assignment is not restored: {why}.")));
+
         let configs = self.settable(definition, notes).into_iter();
         // Further commands set the values that `--config` cannot.
         let (configs, others): (Vec<_>, Vec<_>) = configs.partition(|it| is_plain(&it.1));
@@ -233,7 +243,11 @@ impl<'e> State<'_, 'e> {
             name: name.to_owned(),
             partitions: definition.partitions,
             replicas: definition.replicas,
-            assignment: definition.assignment.clone().filter(|_| obstacle.is_none()),
+            assignment: if obstacle.is_none() {
+                definition.assignment.clone()
+            } else {
+                None
+            },
             configs,
         })];
         let set = |(key, value)| Ok(Action::SetConfig(ConfigResource::topic(name), key, value));
@@ -256,7 +270,8 @@ impl<'e> State<'_, 'e> {
         settable
     }
 
-    /// Kafka refuses a list of replicas with an unregistered broker, or without an active one.
+    /// Why the old replica assignment cannot be used. Kafka refuses a list of replicas with an
+    /// unregistered broker, or without an active one.
     fn why_not_assigned(&self, definition: &Definition) -> Option<&'static str> {
         let Some(assignment) = &definition.assignment else {
             return Some(
@@ -277,7 +292,10 @@ impl<'e> State<'_, 'e> {
     }
 
     fn config(&mut self, change: &'e ConfigChange) -> Result<Vec<Undo>, NotUndone> {
-        let (resource, key, values) = (&change.resource, &*change.key, &change.values);
+        let resource = &change.resource;
+        let key = &*change.key;
+        let values = &change.values;
+
         let present = match self.topics.get(&*resource.name) {
             Some(Topic::Restored(id)) => Some(*id),
             Some(Topic::Other) => None,
@@ -296,9 +314,11 @@ impl<'e> State<'_, 'e> {
         if old.is_some_and(|old| !is_settable(self.now, resource.kind, key, old)) {
             return Err(NotUndone::OldValueRejected);
         }
-        let target = match *resource == ConfigResource::all_brokers() {
-            true => own::place(self.now, key),
-            false => resource.clone(),
+
+        let target = if *resource == ConfigResource::all_brokers() {
+            own::place(self.now, key)
+        } else {
+            resource.clone()
         };
         let now = self.now.config(resource).and_then(|it| it.get(key));
         let value = self.configs.entry((resource.clone(), key));
@@ -309,8 +329,8 @@ impl<'e> State<'_, 'e> {
         })
     }
 
-    /// A change of this key clears the eligible leader replicas (ELR), which may be the only ones
-    /// with all messages.
+    /// Checks that `min.insync.replicas` can be restored. A change of it clears the eligible leader
+    /// replicas (ELR), which may be the only ones with all messages.
     fn check_min_isr(&self, resource: &ConfigResource, removes: bool) -> Result<(), NotUndone> {
         if self.now.features().level(ELR_VERSION) == 0 {
             return Ok(());

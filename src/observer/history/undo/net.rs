@@ -11,7 +11,7 @@ use super::step::Step;
 use crate::observer::history::change::Change;
 use crate::observer::history::feed::Event;
 
-/// What has one value at a time.
+/// An entry of the metadata that has one value at a time.
 #[derive(PartialEq, Eq, Hash)]
 enum Entry<'e> {
     Config(i8, &'e str, &'e str, Option<Uuid>),
@@ -47,7 +47,8 @@ pub(super) struct Passing(HashSet<Uuid>);
 
 impl Passing {
     pub(super) fn of(events: &[&Event]) -> Self {
-        let (mut seen, mut passing) = (HashSet::new(), HashSet::new());
+        let mut seen = HashSet::new();
+        let mut passing = HashSet::new();
         for event in events {
             if let Change::Topic(_, it) = &event.change {
                 passing.extend(it.iter().map(|it| it.id).filter(|id| !seen.insert(*id)));
@@ -61,9 +62,11 @@ impl Passing {
     }
 }
 
-/// Of the steps for one entry, the oldest remains, unless it sets the present value.
+/// Keeps only the oldest of the steps for one entry, and drops that too if it sets the present
+/// value.
 pub(super) fn of(steps: Vec<Step<'_>>) -> Vec<Step<'_>> {
-    let (mut ends, mut is_kept) = (HashMap::new(), vec![true; steps.len()]);
+    let mut ends = HashMap::new();
+    let mut is_kept = vec![true; steps.len()];
     for (at, step) in steps
         .iter()
         .enumerate()
@@ -75,6 +78,7 @@ pub(super) fn of(steps: Vec<Step<'_>>) -> Vec<Step<'_>> {
             is_kept[at] = before != *present;
         }
     }
+
     let kept = steps.into_iter().zip(is_kept).filter(|it| it.1);
     let mut steps = Vec::from_iter(kept.map(|it| it.0));
     create_with_old_values(&mut steps);
@@ -83,7 +87,8 @@ pub(super) fn of(steps: Vec<Step<'_>>) -> Vec<Step<'_>> {
 
 /// A topic that the script creates gets its oldest values at once.
 fn create_with_old_values(steps: &mut Vec<Step<'_>>) {
-    let (mut creations, mut is_kept) = (BTreeMap::new(), vec![true; steps.len()]);
+    let mut creations = BTreeMap::new();
+    let mut is_kept = vec![true; steps.len()];
     for at in 0..steps.len() {
         let (topic, key, value) = match steps[at].remedies.first().map(|it| &it.action) {
             Some(Action::CreateTopic { name, .. }) => {
@@ -97,6 +102,7 @@ fn create_with_old_values(steps: &mut Vec<Step<'_>>) {
         let Some(&creation) = creations.get(topic) else {
             continue;
         };
+
         // `--config` cannot set every value.
         is_kept[at] = value.as_deref().is_some_and(|it| !is_plain(it));
         steps[creation]
@@ -115,6 +121,7 @@ fn create_with_old_values(steps: &mut Vec<Step<'_>>) {
                 other => !matches!(other, Action::SetConfig(_, own, _) if *own == key),
             });
     }
+
     let mut is_kept = is_kept.into_iter();
     steps.retain(|_| is_kept.next() == Some(true));
 }

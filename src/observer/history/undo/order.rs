@@ -31,7 +31,7 @@ enum Layering {
     Removes(Reverse<Level>),
 }
 
-/// In the order of precedence.
+/// The level at which a config is set, in the order of precedence.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Level {
     Topic,

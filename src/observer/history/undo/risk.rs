@@ -16,11 +16,13 @@ use crate::observer::history::change::Change;
 const UNREPORTED: &str = "A broker's default for this config is unknown. kraftd reads it with \
     --bootstrap-server, from a running broker that has applied its dynamic configs.";
 
-/// Adds the note, and turns the command into a comment or removes it.
+/// Marks a step that can cost messages or that Kafka's tool cannot run: adds a note, and turns the
+/// command into a comment or removes it.
 pub(super) fn mark(now: &Image, defaults: &ReportedDefaults, step: &mut Step<'_>) {
     let (Change::Config(change), [remedy]) = (&step.event.change, &mut step.remedies[..]) else {
         return;
     };
+
     if let Action::SetConfig(_, key, value) = &remedy.action
         && let Some(effect) = lost_protection(key, value)
     {
@@ -37,7 +39,9 @@ pub(super) fn mark(now: &Image, defaults: &ReportedDefaults, step: &mut Step<'_>
                     kraftd.";
         return step.notes.push(note.to_owned());
     }
-    let (resource, old) = (&change.resource, change.values.before.as_deref());
+
+    let resource = &change.resource;
+    let old = change.values.before.as_deref();
     let present = now.config(resource).and_then(|it| it.get(&change.key));
     let key = match resource.kind {
         // A topic that the script creates is empty.
@@ -115,7 +119,8 @@ fn enables_unclean_elections(now: &Image, edit: ConfigEdit<'_>, present: Option<
     !present.is_some_and(is_true) && edit.value.map_or(inherits_unclean, is_true)
 }
 
-/// Without a dynamic default, the brokers' static configs can have any value.
+/// Whether the edit can lower `min.insync.replicas`. Without a dynamic default, the brokers' static
+/// configs can have any value.
 fn lowers_min_isr(now: &Image, edit: ConfigEdit<'_>, present: Option<&str>) -> bool {
     if edit.key != MIN_ISR {
         return false;

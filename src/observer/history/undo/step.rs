@@ -10,7 +10,7 @@ use crate::observer::history::feed::Event;
 #[derive(Clone, Debug)]
 pub struct Step<'e> {
     pub event: &'e Event,
-    /// None if the change cannot or need not be undone.
+    /// The actions that undo the change. It has none if it cannot or need not be undone.
     pub remedies: Vec<Remedy>,
     /// What the commands do not restore, in sentences of one line.
     pub notes: Vec<String>,
@@ -35,7 +35,8 @@ impl Step<'_> {
         })
     }
 
-    /// For a POSIX shell with the variable `BOOTSTRAP`. One that can do harm is a comment.
+    /// The step's commands for a POSIX shell with the variable `BOOTSTRAP`. One that can do harm is
+    /// a comment.
     pub fn commands(&self) -> Vec<String> {
         let of_remedies = self.remedies.iter().flat_map(|remedy| {
             let commands = remedy.commands(self.at).into_iter().flatten();
