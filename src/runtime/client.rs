@@ -28,14 +28,14 @@ pub struct Client {
     pub servers: Vec<HostPort>,
     pub settings: PeerSettings,
     pub warnings: Vec<ClientWarning>,
-    /// Whether the file of a client has set the timeout of [`Self::settings`].
+    /// Whether the client config has set the request timeout of [`Self::settings`].
     pub has_timeout: bool,
-    /// How long to wait for a token or a leader, if the file sets it.
+    /// How long to wait for a token or a leader, if the client config sets that.
     pub(super) api_timeout: Option<Duration>,
     /// The config of an observer's replica of the log.
     pub(super) config: Config,
     pub(super) secured: Secured,
-    /// The log directories of the node whose file was read.
+    /// The log directories of the node whose `server.properties` serves as the client config.
     pub(super) foreign_dirs: Vec<PathBuf>,
 }
 
@@ -52,7 +52,7 @@ impl Client {
     /// Reads the keystores and the JAAS entry.
     ///
     /// # Errors
-    /// The findings about them and about the properties.
+    /// The findings about the keystores, the JAAS entry and the properties.
     pub fn load(config: ClientConfig) -> Result<Self, ClientConfigError> {
         let (secured, mut findings) = match security::secure(&config.replica) {
             Ok((secured, warnings)) => (Some(secured), warnings),
@@ -91,7 +91,7 @@ impl Client {
     /// certificates and tokens current.
     ///
     /// # Errors
-    /// Why there is no token.
+    /// The reason why no token could be obtained.
     pub async fn start(&self) -> Result<(), Failure> {
         let tokens = self.secured.security.tokens();
         if let Some(tokens) = tokens.filter(|tokens| tokens.refresh_at().is_none()) {

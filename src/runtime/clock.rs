@@ -11,7 +11,7 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    /// The monotonic clock starts at 0 now.
+    /// Starts a clock whose monotonic time is 0 at this moment.
     #[expect(
         clippy::disallowed_methods,
         reason = "the core gets its time from here"
@@ -36,7 +36,7 @@ impl Clock {
         }
     }
 
-    /// The monotonic clock in a finer unit.
+    /// The monotonic time in microseconds.
     pub(crate) fn microseconds(&self) -> u64 {
         u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX)
     }

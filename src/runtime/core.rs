@@ -32,7 +32,7 @@ use crate::observer::source::live::Live;
 #[derive(Default)]
 pub(super) struct Idle {
     core: Mutex<Option<Box<Core>>>,
-    /// The messages of listeners in the inbox. No routine request may overtake them.
+    /// The number of messages from listeners in the inbox. No routine request may overtake them.
     pub(super) queued: AtomicUsize,
 }
 
@@ -76,21 +76,22 @@ impl Idle {
 /// Why the core thread ended.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum End {
-    /// After [`Event::Shutdown`].
+    /// The node has stopped after [`Event::Shutdown`].
     Stopped,
-    /// To prevent damage; `record` is the committed record that caused it.
+    /// The node has halted to prevent damage; `record` is the committed record that caused it.
     Halted {
         reason: String,
         record: Option<Offset>,
     },
 }
 
-/// Messages that are handled together.
+/// The maximum number of messages that are handled together, as one group.
 const MESSAGES_MAX: usize = 64;
 /// A group of messages ends early after this time, because its effects wait for its end.
 const GROUP_MICROSECONDS: u64 = 2_000;
-/// Groups of urgent messages in a row, so that a flood of them cannot stop all other work. They
-/// are more than the default `queued.max.requests` lets wait.
+/// The maximum number of groups of urgent messages in a row, so that a flood of them cannot stop
+/// all other work. These groups hold more requests than the default `queued.max.requests` lets
+/// wait.
 const URGENT_GROUPS_MAX: usize = 16;
 
 /// Runs the node until it stops.
@@ -113,7 +114,7 @@ pub(super) struct Core {
     /// When another node, or none, last replaced this one as the published leader.
     led_until: Option<Instant>,
     pub(super) reporter: Reporter,
-    /// The requests without a response.
+    /// The response channel of each request that still waits for its response.
     pending: HashMap<Ticket, oneshot::Sender<Answer>>,
 }
 
@@ -165,9 +166,12 @@ impl Core {
 
     /// Runs until the node stops or halts. After a stop the disk is closed.
     pub(super) fn run(self, messages: &Receiver<Message>) -> End {
-        let (idle, clock, mut core) = (Arc::clone(&self.idle), self.clock, Box::new(self));
+        let idle = Arc::clone(&self.idle);
+        let clock = self.clock;
+        let mut core = Box::new(self);
         let mut inbox = Inbox::new(messages);
         let mut woke = clock.microseconds();
+
         core.step(Event::WakeUp);
         loop {
             if let Some(end) = core.end.take() {
@@ -176,11 +180,13 @@ impl Core {
                 }
                 return end;
             }
+
             core.report();
             core.node.add_busy_time(clock.microseconds() - woke);
             let others = core.leader_watch.next().min(core.reporter.next);
             core.sleeps_until = core.node.next_wakeup().min(others);
             let pause = Duration::from_millis(core.sleeps_until.since(clock.now().instant));
+
             idle.leave(core);
             let received = inbox.wait(pause);
             core = idle.take_back();
@@ -215,10 +221,14 @@ impl Core {
     fn close(mut self, inbox: &mut Inbox<'_>) {
         self.report();
         self.disk.join();
+
         // No response follows, so their connections close.
         self.pending.clear();
-        if let Some(led_until) = self.led_until.filter(|_| kubernetes::is_pod()) {
-            let (raft, cluster_id) = (self.node.raft(), &self.live.status().cluster_id);
+        if let Some(led_until) = self.led_until
+            && kubernetes::is_pod()
+        {
+            let raft = self.node.raft();
+            let cluster_id = &self.live.status().cluster_id;
             redirect::run(raft, cluster_id, inbox, self.clock, led_until);
         }
     }
@@ -235,7 +245,7 @@ impl Core {
     }
 
     /// Handles the available messages of a lane together: they share a batch of the log and its
-    /// sync. Returns false if there was none.
+    /// fsync. Returns false if there was none.
     fn handle_group(&mut self, inbox: &mut Inbox<'_>, lane: Lane) -> bool {
         if self.end.is_some() {
             return false;
@@ -331,7 +341,7 @@ impl Core {
     }
 }
 
-/// The event of a message. Keeps the sender for the response to a request.
+/// Converts a message to an event. For a request, it keeps the response channel in `pending`.
 fn event_of(message: Message, pending: &mut HashMap<Ticket, oneshot::Sender<Answer>>) -> Event {
     match message {
         Message::Request {

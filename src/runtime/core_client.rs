@@ -25,7 +25,7 @@ use super::message::Message;
 pub(super) struct CoreClient {
     sender: Sender<Message>,
     idle: Arc<Idle>,
-    /// By [`Lane`].
+    /// The permits for queued requests, indexed by [`Lane`].
     permits: [Arc<Semaphore>; 2],
     tickets: AtomicU64,
     published: Arc<ArcSwap<Published>>,

@@ -85,9 +85,9 @@ pub(super) fn needs_own_log(config: &Config) -> bool {
     has_scram || has_tls || has_http || config.authorizer.is_some()
 }
 
-/// `image`, which ends at `end`, with the credentials, ACLs and listener settings of the log in the
-/// partition's directory `dir`, committed or not. The first leader of an empty log writes the
-/// `bootstrap` records, so they count there.
+/// Returns `image`, which ends at `end`, with the credentials, ACLs and listener configs of the log
+/// in the partition's directory `dir`, committed or not. The first leader of an empty log writes
+/// the `bootstrap` records, so they count for such a log.
 ///
 /// # Errors
 /// The log cannot be read.
@@ -124,13 +124,14 @@ pub(super) fn of_own_log(
     Ok(replayer.into_image())
 }
 
-/// Selects the records that logins and permissions depend on.
+/// Selects the records that authentication and authorization depend on.
 struct AccessRecords {
     from: Offset,
 }
 
 impl Visitor for AccessRecords {
-    /// False for the records of which a log mostly consists, so that only the node decodes them.
+    /// Whether to decode this record. It is false for the types of which a log mostly consists, so
+    /// that only the node decodes them.
     fn wants(&self, raw: &RawRecord) -> bool {
         let is_frequent =
             |name| matches!(name, "PARTITION_RECORD" | "TOPIC_RECORD" | "NO_OP_RECORD");

@@ -27,41 +27,44 @@ use crate::observer::tree::Provenance;
 /// The first and the longest pause while committed records are not on this node's disk.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_secs(2));
 
-/// Reads of about 1 MiB whose newest events go to the recent changes at once.
+/// The maximum number of reads, of about 1 MiB each, whose newest events go to the recent changes
+/// at once.
 const READS_MAX: usize = 8;
-/// During a burst the feed of the recent changes reads this seldom, and each read keeps so many
-/// changes of partitions. Meanwhile it holds an old image. A subscriber or a start gets more.
+/// The interval between two reads of the feed of the recent changes during a burst. Meanwhile the
+/// feed holds an old image.
 const BURST_PAUSE: Duration = Duration::from_millis(50);
+/// How many changes of partitions each read keeps during a burst. It keeps more if there is a
+/// subscriber, or while the node starts.
 const BURST_EVENTS: usize = 100;
-/// So many unread records begin a burst. It is less than one slice of the controller.
+/// The number of unread records that begins a burst. It is less than one slice of the controller.
 const BURST_RECORDS: usize = 500;
 
 /// Where the events begin.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Begin {
-    /// At this offset.
+    /// The events begin at this offset.
     At(Offset),
-    /// When the node has caught up.
+    /// The events begin when the node has caught up.
     Now,
-    /// After the snapshot that the node starts with, or gets from the leader.
+    /// The events begin after the snapshot that the node starts with, or gets from the leader.
     Snapshot,
 }
 
 /// How far a read goes.
 #[derive(Clone, Copy)]
 enum Limit<'a> {
-    /// To the commit offset that the node found at its start.
+    /// The read goes up to the commit offset that the node found at its start.
     Backlog(Offset),
-    /// To the end of this image, which can save the replay.
+    /// The read goes up to the end of this image, which can save the replay.
     Published(&'a Published),
 }
 
-/// A feed with its files.
+/// A change feed, and the reader of the log files that supply it.
 pub(super) struct Reader {
     feed: Feed,
     begin: Begin,
     log: LogFollower,
-    /// The events of [`Self::read_ahead`].
+    /// The events that [`Self::read_ahead`] has read, and that the sink has not received yet.
     pending: Vec<Event>,
     /// The log at the start was committed below this offset.
     backlog_end: Offset,
@@ -73,17 +76,19 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    /// Must be called before the node runs, which may replace its log.
+    /// Creates the reader. Must be called before the node runs, which may replace its log.
     pub(super) fn new(live: &Arc<Live>, begin: Begin, show_secrets: bool) -> Self {
         let first = live.published();
         let from = match begin {
             Begin::At(from) => from,
             Begin::Now | Begin::Snapshot => first.end,
         };
-        let (image, end) = match first.end <= from {
-            true => (first.image.clone(), first.end),
-            false => (Image::empty(), Offset::ZERO),
+        let (image, end) = if first.end <= from {
+            (first.image.clone(), first.end)
+        } else {
+            (Image::empty(), Offset::ZERO)
         };
+
         Self {
             feed: Feed::new(image, end, from, show_secrets),
             begin,
@@ -102,7 +107,9 @@ impl Reader {
         if !matches!(self.begin, Begin::At(_)) {
             return Ok(());
         }
-        let (published, mut events) = (self.live.published(), Vec::new());
+
+        let published = self.live.published();
+        let mut events = Vec::new();
         while events.is_empty() {
             if !self.read_log(Limit::Backlog(committed), &mut events)? {
                 let Some(start) = self.log.passed_by(&published) else {
@@ -111,7 +118,9 @@ impl Reader {
                 self.jump(start, &mut events)?;
             }
         }
-        (self.pending, self.backlog_end) = (events, committed);
+
+        self.pending = events;
+        self.backlog_end = committed;
         Ok(())
     }
 
@@ -123,14 +132,18 @@ impl Reader {
         mut stop: watch::Receiver<()>,
         mut sink: impl FnMut(Vec<Event>, Offset) -> ControlFlow<()> + Send + 'static,
     ) -> anyhow::Result<oneshot::Receiver<()>> {
-        let (runtime, mut commits) = (Handle::current(), self.live.commits());
+        let runtime = Handle::current();
+        let mut commits = self.live.commits();
         let (ended, end) = oneshot::channel();
+
         let run = async move {
             let mut pause = PAUSES.0;
             while stop.has_changed().is_ok() {
-                let (before, published) = (self.feed.end(), self.live.published());
+                let before = self.feed.end();
+                let published = self.live.published();
                 let mut events = std::mem::take(&mut self.pending);
                 let read = self.read(&published, &mut events);
+
                 let has_begun = !matches!(self.begin, Begin::Now);
                 if has_begun
                     && self.feed.end() >= self.feed.from
@@ -138,6 +151,7 @@ impl Reader {
                 {
                     break;
                 }
+
                 let is_behind = has_begun && self.feed.end() < published.end.max(self.backlog_end);
                 drop(published);
                 if self.feed.end() > before {
@@ -155,6 +169,7 @@ impl Reader {
                         );
                     }
                 }
+
                 tokio::select! {
                     () = tokio::time::sleep(pause), if is_behind => {}
                     _ = commits.changed(), if !is_behind => {}
@@ -166,6 +181,7 @@ impl Reader {
             }
             let _ = ended.send(());
         };
+
         let thread = std::thread::Builder::new().name("kraftd-feed".to_owned());
         thread
             .spawn(move || runtime.block_on(run))
@@ -218,7 +234,8 @@ impl Reader {
         }
     }
 
-    /// Returns whether there were batches.
+    /// Reads the next batches up to `limit`, and adds their events. Returns whether there were any
+    /// batches.
     fn read_log(&mut self, limit: Limit<'_>, events: &mut Vec<Event>) -> anyhow::Result<bool> {
         self.log.skip_to(self.feed.end());
         let mut batches = Vec::new();
@@ -233,6 +250,7 @@ impl Reader {
                 Ok(Read::Missing { .. } | Read::Nothing) | Err(_) => break,
             }
         }
+
         let end = batches.last().map(Batch::end_offset);
         let result = match limit {
             Limit::Published(it) if Some(it.end) == end && !it.has_open_transaction => {
@@ -241,10 +259,12 @@ impl Reader {
             _ => None,
         };
         let recent = self.live.recent();
-        let kept = match self.has_caught_up && !recent.has_subscribers() {
-            true => BURST_EVENTS,
-            false => EVENTS_MAX,
+        let kept = if self.has_caught_up && !recent.has_subscribers() {
+            BURST_EVENTS
+        } else {
+            EVENTS_MAX
         };
+
         match self
             .fills_recent
             .then(|| Burst::find(&batches, EVENTS_MAX, kept))
@@ -271,11 +291,14 @@ impl Reader {
             time: loaded.stored.last_timestamp.unwrap_or_default(),
             committed: None,
         };
+
         // The recent changes could keep only a part of the net changes.
         let compares = !matches!(self.begin, Begin::Snapshot);
         if !compares && self.feed.end() == Offset::ZERO {
-            let (offset, time) = (id.offset, at.time);
-            self.live.recent().start_at(Start { offset, time });
+            self.live.recent().start_at(Start {
+                offset: id.offset,
+                time: at.time,
+            });
         }
         self.feed.jump(loaded.image, at, compares, events);
         Ok(())

@@ -45,7 +45,7 @@ impl Lane {
 /// The channel to the core thread, with the messages that were taken from it but not handled.
 pub(super) struct Inbox<'a> {
     channel: &'a Receiver<Message>,
-    /// By [`Lane`].
+    /// The messages that wait in each lane, indexed by [`Lane`].
     lanes: [VecDeque<Message>; 2],
 }
 
@@ -66,7 +66,7 @@ impl<'a> Inbox<'a> {
         Ok(())
     }
 
-    /// The oldest message of this lane that has arrived until now.
+    /// Takes the oldest message of this lane that has arrived so far.
     pub(super) fn take(&mut self, lane: Lane) -> Option<Message> {
         // The permits of the requests limit how many the other lane can get meanwhile.
         while self.lanes[lane as usize].is_empty() {

@@ -22,7 +22,7 @@ pub(super) struct LeaderWatch {
     /// The start of the time without a leader.
     since: Option<Instant>,
     warned: Option<Instant>,
-    /// The last warning, while a write is overdue.
+    /// The time of the last warning about an overdue disk write.
     disk_warned: Option<Instant>,
 }
 
@@ -53,10 +53,13 @@ impl LeaderWatch {
             return None;
         }
         self.next = now.plus_ms(CHECK_MS);
+
         // Without its disk, a node cannot tell whether the others have a leader.
         if let Some(ms) = raft.disk_overdue_ms(now) {
             let is_due = self.disk_warned.is_none_or(|at| now.since(at) >= WARN_MS);
-            self.disk_warned = self.disk_warned.filter(|_| !is_due).or(Some(now));
+            if is_due {
+                self.disk_warned = Some(now);
+            }
             return is_due.then(|| health::slow_disk("this node", ms));
         }
         if self
@@ -66,6 +69,7 @@ impl LeaderWatch {
         {
             tracing::info!("The disk of this node is completing writes again");
         }
+
         if raft.is_leader() {
             self.since = None;
             return None;
@@ -75,6 +79,7 @@ impl LeaderWatch {
             self.since = None;
             return None;
         }
+
         let since = *self.since.get_or_insert(now);
         let warned = self.warned.filter(|at| *at >= since);
         let due = warned.map_or_else(|| since.plus_ms(FIRST_WARN_MS), |at| at.plus_ms(WARN_MS));

@@ -63,7 +63,8 @@ impl LogFile {
 }
 
 impl Write for LogFile {
-    /// Never fails: lines that the disk does not take are dropped, with one warning per outage.
+    /// Appends `lines`, and never fails: lines that the disk does not take are dropped, with one
+    /// warning per outage.
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
         let result = self.append(lines);
         if let Err(error) = &result

@@ -1,4 +1,5 @@
-//! The certificates and logins of a controller: for its listeners, and as a client of the brokers.
+//! The certificates and credentials of a controller: for its listeners, and as a client of the
+//! brokers.
 
 use std::path::Path;
 
@@ -10,7 +11,7 @@ use kraftd_shell::server::brokers::BROKER_TIMEOUT;
 use super::client::{Client, ClientWarning};
 use super::security::{self, Secured};
 
-/// What the files of a controller's configuration contain.
+/// The certificates and credentials in the files that a controller's config names.
 #[derive(Debug)]
 pub struct Logins {
     pub(super) own: Secured,

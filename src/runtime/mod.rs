@@ -84,10 +84,10 @@ use crate::observer::source::live::Live;
 /// How long pending responses may take when the process stops.
 const RESPONSES_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs the controller until a signal stops it. `logins` were made from `config`.
+/// Runs the controller until a signal stops it. `logins` must have been loaded from `config`.
 ///
 /// # Errors
-/// Why it cannot start, or why it had to stop.
+/// Why the controller cannot start, or why it had to stop.
 pub fn run(
     config: &Config,
     logins: Logins,
@@ -137,7 +137,7 @@ struct Start<'a> {
 
 /// A loaded node with its bound listeners.
 struct Loaded {
-    /// See [`Monitor::attach`].
+    /// Keeps the monitoring tasks of [`Monitor::attach`] running until it is dropped.
     _monitored: watch::Sender<()>,
     core: Core,
     messages: Receiver<Message>,
@@ -173,9 +173,13 @@ impl Start<'_> {
     /// Opens the directories and the listeners, and loads the image.
     async fn load(mut self, monitor: &Monitor) -> anyhow::Result<Loaded> {
         let opened = self.open().await?;
-        let (config, thread, clock) = (self.config, self.thread, self.clock);
-        let (secured, brokers) = (self.logins.own, self.logins.brokers);
+        let config = self.config;
+        let thread = self.thread;
+        let clock = self.clock;
+        let secured = self.logins.own;
+        let brokers = self.logins.brokers;
         let (sender, messages) = self.channel;
+
         let listeners = config.controller_listeners();
         let security = secured.security.clone();
         let listening = server::bind(listeners, &config.sockets, self.files, security).await?;
@@ -183,6 +187,7 @@ impl Start<'_> {
         let ports: HashMap<String, u16> = ports
             .map(|(name, address)| (name.to_owned(), address.port()))
             .collect();
+
         let image = load_image(config, &opened, &thread).await?;
         if opened.recovered.is_unused {
             let class = config
@@ -193,6 +198,7 @@ impl Start<'_> {
                 tracing::warn!("{warning}");
             }
         }
+
         let parts = parts::build(config, &opened, image, &ports, clock, Some(self.recovery))?;
         parts::log_start(config, &opened, &parts);
         let settings = Arc::new(parts.settings.clone());
@@ -202,6 +208,7 @@ impl Start<'_> {
         let dir = &config.metadata_log_dir;
         node.check_first_image()
             .with_context(|| format!("Cannot start with {}", dir.display()))?;
+
         let live = Arc::new(Live::new(
             Arc::clone(&secured.published),
             dir.join(PARTITION_DIR),
@@ -218,9 +225,11 @@ impl Start<'_> {
             &opened.cluster_id,
             sender.clone(),
         );
+
         let mut core = Core::new(node, sender.clone(), live, clock, opened.disk, peers);
         core.reporter.tls = secured.tls();
         let client = CoreClient::new(sender.clone(), requests_max, published, &core);
+
         // The core has published the dynamic settings.
         secured.keep_current(config);
         Ok(Loaded {
@@ -256,12 +265,15 @@ async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> anyhow:
         }
         loaded = start.load(&monitor) => loaded?,
     };
-    let (core, sender) = (loaded.core, loaded.sender);
+
+    let core = loaded.core;
+    let sender = loaded.sender;
     tokio::spawn(forward_snapshot_signals(snapshot, sender.clone()));
     let mut ended = loaded.thread.run(move || core.run(&loaded.messages));
     let client = Arc::new(loaded.client);
     let mut server = loaded.listening.serve(client, loaded.settings, levels);
     tracing::info!("kraftd started");
+
     let end = tokio::select! {
         end = &mut ended => end,
         () = stop.received() => {
@@ -273,6 +285,7 @@ async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> anyhow:
             bail!("Stopped: a listener ended, which is a bug");
         }
     };
+
     server.stop(RESPONSES_TIMEOUT).await;
     match end {
         Ok(End::Stopped) => {
@@ -300,7 +313,8 @@ fn halt_error(config: &Config, reason: &str, record: Option<Offset>) -> anyhow::
     )
 }
 
-/// Loads the newest snapshot and, if logins or the authorizer need it, the rest of the log.
+/// Loads the newest snapshot and, if authentication or the authorizer needs it, the rest of the
+/// log.
 async fn load_image(
     config: &Config,
     opened: &Opened,

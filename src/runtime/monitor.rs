@@ -31,7 +31,7 @@ impl Monitor {
         }
     }
 
-    /// `None` without HTTP.
+    /// The handle with which the HTTP server can be given another source; `None` without HTTP.
     pub(super) fn substitute(&self) -> Option<http::Substitute> {
         self.0.as_ref()?.substitute()
     }
@@ -45,11 +45,13 @@ impl Monitor {
         peers: PeerSettings,
         report_progress: fn(&str),
     ) -> anyhow::Result<watch::Sender<()>> {
-        let (live, probed) = (Arc::clone(&core.live), Arc::clone(&core.reporter.probed));
+        let live = Arc::clone(&core.live);
+        let probed = Arc::clone(&core.reporter.probed);
         let running = self.serve(&live, settings, report_progress)?;
         if self.0.is_none() {
             return Ok(running);
         }
+
         let mut stop = running.subscribe();
         let found = voters::keep_asking(Arc::clone(&live), peers.clone(), Arc::clone(&probed));
         let prober = Prober::new(config, live, peers, probed);

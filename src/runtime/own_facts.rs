@@ -13,14 +13,17 @@ use crate::observer::source::live::Live;
 
 const PERIOD: Duration = Duration::from_secs(1);
 
-/// Runs until the node ends.
+/// Keeps the free space and the topics in the node's report current, until the node ends.
 pub(super) async fn keep_current(live: Weak<Live>) {
     let mut digester = Digester::default();
     while let Some(live) = live.upgrade() {
-        let (dir, topics) = (live.dir().to_path_buf(), digester.follow(&live.published()));
+        let dir = live.dir().to_path_buf();
+        let topics = digester.follow(&live.published());
+
         // A hung disk must not block the other work of this thread.
         let volume = spawn_blocking(move || volume(&dir)).await.ok().flatten();
         live.update_report(|report| (report.volume, report.topics) = (volume, topics));
+
         drop(live);
         sleep(PERIOD).await;
     }

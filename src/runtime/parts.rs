@@ -26,11 +26,11 @@ const KRAFT_VERSIONS: (u16, u16) = (0, 1);
 
 /// The metadata at the start.
 pub(super) struct FirstImage {
-    /// Of the newest snapshot, or empty.
+    /// The image of the newest snapshot, or an empty one.
     pub(super) image: Image,
     /// The end of `image`, exclusive.
     pub(super) end: Offset,
-    /// See [`Parts::own_log`].
+    /// The image with the credentials and ACLs of the local log; see [`Parts::own_log`].
     pub(super) own_log: Option<Image>,
 }
 
@@ -85,11 +85,13 @@ fn own_key(config: &Config, opened: &Opened) -> ReplicaKey {
     }
 }
 
-/// Whether the quorum can have a leader. This node may be an observer.
+/// Checks that the quorum can have a leader. This node may be an observer.
 fn check_voters(config: &Config, opened: &Opened, voters: &[VoterNode]) -> anyhow::Result<()> {
-    let (id, directory) = (config.node_id, opened.directory_id);
+    let id = config.node_id;
+    let directory = opened.directory_id;
     let own = own_key(config, opened);
     let dir = config.metadata_log_dir.display();
+
     match voters {
         [] if config.quorum.bootstrap_servers.is_empty() => Err(anyhow!(
             "{dir} has no voters and controller.quorum.bootstrap.servers is empty, so node {id} \
@@ -107,9 +109,10 @@ fn check_voters(config: &Config, opened: &Opened, voters: &[VoterNode]) -> anyho
     }
 }
 
-/// A new file for a voter of a new quorum easily lacks the authorizer. ACLs prove that the old
-/// controllers had one. `class` is the value of the config in the file. An empty value waives this
-/// guard, and the result is then a warning.
+/// Checks that a cluster with ACLs keeps its authorizer. A new `server.properties` for a voter of a
+/// new quorum easily lacks it, and ACLs prove that the old controllers had one. `class` is the
+/// value of the config in that file. An empty value waives this guard, and the result is then a
+/// warning.
 ///
 /// # Errors
 /// The voter would allow every request, and its file does not ask for that.
@@ -151,7 +154,8 @@ pub(super) fn endpoints(config: &Config, ports: &HashMap<String, u16>) -> Vec<co
         .collect()
 }
 
-/// Where the configuration names no host, a better one from the voters record stays in use.
+/// Where the config names no host for an endpoint, keeps a better one from the voters record in
+/// use.
 fn keep_recorded_hosts(config: &Config, opened: &Opened, endpoints: &mut [config::Endpoint]) {
     let mut newest_first = opened.recovered.control.iter().rev();
     let voters = newest_first.find_map(|(_, record)| match record {
@@ -264,7 +268,7 @@ pub fn settings_in(file: Option<&Path>) -> anyhow::Result<Settings> {
     Ok(Settings::read(texts))
 }
 
-/// What the rules of the controller read of a configuration.
+/// Extracts the settings that the controller's rules read from the config.
 pub(super) fn settings(config: &Config, cluster_id: &str) -> Settings {
     // `DescribeConfigs` lists the names of unknown configs, too.
     let originals = config.originals.iter();

@@ -14,7 +14,7 @@ use tokio::runtime::Handle;
 use super::message::Message;
 use super::parts;
 
-/// `ports` are those of the bound listeners.
+/// The settings for connections to other controllers. `ports` are those of the bound listeners.
 pub(super) fn settings(
     config: &Config,
     ports: &HashMap<String, u16>,
@@ -33,7 +33,8 @@ pub(super) fn settings(
     }
 }
 
-/// Opens no connection yet. Events go to `core`. Must be called inside a tokio runtime.
+/// Creates the clients for controllers and brokers, but opens no connection yet. Their events go to
+/// `core`. Must be called inside a tokio runtime.
 pub(super) fn connect(
     settings: PeerSettings,
     brokers: Option<PeerSettings>,

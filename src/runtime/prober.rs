@@ -24,11 +24,11 @@ use crate::observer::source::live::Live;
 const PERIOD: Duration = Duration::from_millis(100);
 /// The pause between two DescribeQuorum requests, and the first one after a failure.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The same while readiness waits for the response.
+/// The interval between two DescribeQuorum requests while readiness waits for the response.
 const SHORT_PAUSE: Duration = Duration::from_millis(200);
 /// The longest pause after failures: the other side may log each one.
 const FAILED_PAUSE_MAX: Duration = Duration::from_secs(30);
-/// The pause without the permission.
+/// The backoff after DescribeQuorum was denied for lack of permission.
 const DENIED_PAUSE: Duration = Duration::from_secs(300);
 
 /// When to send the next request.
@@ -64,7 +64,7 @@ pub(super) struct Prober {
     /// The leader of the last DescribeQuorum, and the open connection to it.
     leader: Option<HostPort>,
     connection: Option<Connection>,
-    /// Whether its last response had the state of its connections.
+    /// Whether the leader's last response had the state of its connections.
     is_reported: bool,
     describe: Schedule,
     self_test: Schedule,
@@ -90,8 +90,8 @@ impl Prober {
         }
     }
 
-    /// Sends requests only while a leader responds to this node's fetches, so it adds nothing to
-    /// their failures.
+    /// Runs the probes. It sends requests only while a leader responds to this node's fetches, so
+    /// it adds nothing to their failures.
     pub(super) async fn run(mut self) {
         loop {
             let status = self.live.status();
@@ -119,6 +119,7 @@ impl Prober {
         if !self.describe.is_due() {
             return;
         }
+
         // A late response must not count as a new one.
         let at = Instant::now();
         match self.describe_quorum(id, &leader).await {
@@ -129,9 +130,10 @@ impl Prober {
                     self.set(found);
                 }
                 self.probed.described.store(Some(Arc::new((at, response))));
-                self.describe = match self.is_reported && self.awaits_evidence(status) {
-                    true => Schedule::after(SHORT_PAUSE),
-                    false => Schedule::after(PAUSE),
+                self.describe = if self.is_reported && self.awaits_evidence(status) {
+                    Schedule::after(SHORT_PAUSE)
+                } else {
+                    Schedule::after(PAUSE)
                 };
             }
             Some(response) if response.error.code() == ErrorCode::ClusterAuthorizationFailed => {
@@ -161,15 +163,20 @@ impl Prober {
         Some(response)
     }
 
-    /// A request of another voter outweighs a failed test: some networks, trust stores and lists of
-    /// users admit every node but this one.
+    /// Tests whether this node can connect to its own listener. A request of another voter
+    /// outweighs a failed test: some networks, truststores and lists of users admit every node but
+    /// this one.
     async fn test_own_listener(&mut self, status: &Status) {
         if status.was_called {
             return self.set(Reachability::Confirmed);
         }
-        let Some(address) = self.own_address(status).filter(|_| self.self_test.is_due()) else {
+        let Some(address) = self.own_address(status) else {
             return;
         };
+        if !self.self_test.is_due() {
+            return;
+        }
+
         match Connection::open(&self.peers, &address).await {
             Ok(_) => self.set(Reachability::Confirmed),
             Err(error) => {
@@ -183,13 +190,12 @@ impl Prober {
 
     /// The address to which the other voters connect.
     fn own_address(&self, status: &Status) -> Option<HostPort> {
-        let configured = self.static_address.clone();
-        configured
-            .filter(|_| status.kraft_version == 0)
-            .or_else(|| {
-                let (host, port) = self.peers.own.first()?.clone();
-                Some(HostPort { host, port })
-            })
+        if status.kraft_version == 0 && self.static_address.is_some() {
+            return self.static_address.clone();
+        }
+
+        let (host, port) = self.peers.own.first()?.clone();
+        Some(HostPort { host, port })
     }
 
     fn set(&self, reachability: Reachability) {
@@ -197,7 +203,7 @@ impl Prober {
     }
 }
 
-/// What the view of the leader says about this node; `None` if nothing yet.
+/// What the leader reports about its connection to this node; `None` if nothing yet.
 fn reported(view: &LocalStatus, own: &Status) -> Option<Reachability> {
     let voter = view.voters.iter().find(|it| it.key.id == own.node_id)?;
     let Some(silent_ms) = voter.silent_ms else {

@@ -17,7 +17,7 @@ pub const PROGRESS_PERIOD: Duration = Duration::from_secs(3);
 
 /// The progress of loading a snapshot.
 pub(super) struct Loading {
-    /// Started at the last line.
+    /// Measures the time since the last log line.
     clock: Clock,
     bytes: u64,
 }
@@ -34,7 +34,8 @@ impl Loading {
     pub(super) fn at(&mut self, position: u64, partitions: usize) {
         if Duration::from_micros(self.clock.microseconds()) >= PROGRESS_PERIOD {
             self.clock = Clock::start();
-            let (percent, megabytes) = (position * 100 / self.bytes.max(1), self.bytes >> 20);
+            let percent = position * 100 / self.bytes.max(1);
+            let megabytes = self.bytes >> 20;
             tracing::info!(
                 "Loading a snapshot: {percent}% of {megabytes} MiB, {partitions} partitions so far"
             );
@@ -70,7 +71,8 @@ fn catch_up_line(status: &Status, applied: Offset, due: Offset) -> Option<String
         Some(DownloadProgress::DiskFull) => None,
         Some(download) => Some(format!("Catching up: {download}")),
         None => {
-            let (committed, fetched) = (status.high_watermark?, status.log_end.max(applied));
+            let committed = status.high_watermark?;
+            let fetched = status.log_end.max(applied);
             (applied < due.min(committed)).then(|| {
                 format!("Catching up to offset {committed}: fetched {fetched}, applied {applied}")
             })

@@ -28,9 +28,10 @@ use crate::observer::source::live::Live;
 
 const PAUSE: Duration = Duration::from_secs(1);
 const PARALLEL: usize = 16;
-/// After this time, the metadata shows a broker that had crashed.
+/// The backoff after a failed trial. After this time, the metadata shows a broker that had crashed.
 const RETRY: Duration = Duration::from_secs(15);
-/// A broker logs each refusal. A change of the ACLs or of the users ends this pause early.
+/// The usual interval between two full trials of a broker. It is long because a broker logs each
+/// refusal. A change of the ACLs or of the users ends it early.
 const REPEAT: Duration = Duration::from_secs(300);
 const RIGHTS_PAUSE: Duration = Duration::from_secs(3);
 
@@ -49,21 +50,21 @@ fn user(login: &PeerSettings) -> Option<&str> {
     login.security.outgoing.login.as_ref()?.user()
 }
 
-/// The trial keeps no image, because it can take long.
+/// Returns the future that tries the access to one broker. It keeps no image, because it can take
+/// long.
 fn trial(
     trier: &Trier,
     broker: &Arc<Broker>,
     sample: Sample,
     earlier: Option<&Trial>,
 ) -> impl Future<Output = (Arc<Broker>, Trial)> + use<> {
-    let (broker, has_hung) = (
-        Arc::clone(broker),
-        earlier.is_some_and(|last| last.has_hung),
-    );
+    let broker = Arc::clone(broker);
+    let has_hung = earlier.is_some_and(|last| last.has_hung);
     let trier = Trier {
         reads_disks: trier.reads_disks && !has_hung,
         ..trier.clone()
     };
+
     async move {
         let mut trial = Box::pin(trier.run(&broker, &sample)).await;
         trial.has_hung |= has_hung;
@@ -71,7 +72,7 @@ fn trial(
     }
 }
 
-/// `offset` is the last one of the image.
+/// Selects what a full trial of `broker` queries. `offset` is the last offset of the image.
 fn whole_sample(
     trier: &Trier,
     image: &Image,
@@ -84,8 +85,8 @@ fn whole_sample(
     sample(image, offset, broker, user(&trier.settings), passed)
 }
 
-/// The terms that an earlier trial has passed still count, and so do the denials to the checks
-/// unless this trial has repeated their queries.
+/// Stores `trial` as the broker's result. The terms that an earlier trial has passed still count,
+/// and so do the denials to the checks unless this trial has repeated their queries.
 fn keep(results: &mut BTreeMap<i32, Trial>, broker: &Broker, mut trial: Trial) {
     if let Some(mut earlier) = results.remove(&broker.id.0) {
         earlier.passed.extend(trial.passed);
@@ -98,7 +99,7 @@ fn keep(results: &mut BTreeMap<i32, Trial>, broker: &Broker, mut trial: Trial) {
 /// The protections that a controller with this file would have, tried from this machine.
 ///
 /// # Errors
-/// Why the login has no token.
+/// Why no OAUTHBEARER token for the brokers could be obtained.
 pub async fn try_file(
     config: &Config,
     logins: Logins,
@@ -112,11 +113,15 @@ pub async fn try_file(
     let login = logins
         .brokers
         .map_or_else(PeerSettings::for_brokers, |client| client.settings);
+
     let settings = parts::settings(config, cluster_id);
-    let (policy, mut trials) = (SafeguardPolicy::resolve(image, &settings), BTreeMap::new());
+    let policy = SafeguardPolicy::resolve(image, &settings);
+    let mut trials = BTreeMap::new();
     let active = Vec::from_iter(image.brokers().values().filter(|broker| broker.is_active()));
-    let (doubts, mut open) = (&Doubts::of(image, user(&login)), usize::MAX);
+    let doubts = &Doubts::of(image, user(&login));
+    let mut open = usize::MAX;
     let trier = trier(policy, &login, cluster_id);
+
     // One trial reads a limited number of topics.
     while let left @ 1.. = doubts.untried(&trials).count()
         && left < std::mem::replace(&mut open, left)
@@ -133,6 +138,7 @@ pub async fn try_file(
             }
         }
     }
+
     let without_ids = &without_directory_ids(image);
     Ok(Means {
         policy,
@@ -146,25 +152,27 @@ pub async fn try_file(
     .standings())
 }
 
-/// Tells whether a later image has other ACLs or other SCRAM users.
+/// Returns a function that tells whether a later image has other ACLs or other SCRAM users.
 pub(super) fn rights_of(image: &Image) -> impl Fn(&Image) -> bool + use<> {
-    let (acls, users) = (image.acls().by_id().clone(), image.scram().clone());
+    let acls = image.acls().by_id().clone();
+    let users = image.scram().clone();
     move |later| !acls.is_same(later.acls().by_id()) || !users.is_same(later.scram())
 }
 
-/// When a broker had its last whole trial.
+/// When we last checked all of our permissions on a broker, and when to check again.
 struct Attempt {
     epoch: BrokerEpoch,
     at: Instant,
     pause: Duration,
     lacks_topic: bool,
-    /// A crash could explain its result.
+    /// The last trial has failed in a way that a crash of the broker could explain.
     has_failed: bool,
-    /// It has failed, or has read nothing.
+    /// The last trial was inconclusive: it has failed, or has read nothing.
     is_open: bool,
-    /// The refused trials in a row.
+    /// The number of consecutive trials that the broker has refused.
     refusals: u32,
-    /// When a short trial is due, for the doubts that this broker can end.
+    /// When a short trial is due, which checks only the doubts about permissions that this broker
+    /// can settle.
     pursuit: Option<Instant>,
     /// The running trial is a short one.
     is_short: bool,
@@ -176,7 +184,7 @@ struct Trials {
     results: BTreeMap<i32, Trial>,
     doubts: Doubts,
     running: JoinSet<(Arc<Broker>, Trial)>,
-    /// The last trials had no space for all doubts.
+    /// The last trials could not cover all doubts about permissions.
     has_backlog: bool,
 }
 
@@ -193,19 +201,22 @@ impl Trials {
         }
     }
 
-    /// Starts the trials that are due. `offset` is the last one of the image.
+    /// Starts the trials that are due. `offset` is the last offset of the image.
     fn start(&mut self, trier: &Trier, image: &Image, offset: Offset) {
         let mut taken = BTreeSet::new();
         for broker in image.brokers().values() {
             if self.running.len() == PARALLEL {
                 break;
             }
-            let (is_whole, earlier) = (self.is_due(image, broker), self.results.get(&broker.id.0));
+
+            let is_whole = self.is_due(image, broker);
+            let earlier = self.results.get(&broker.id.0);
             let attempt = self.attempts.get_mut(&broker.id.0);
             let is_short = attempt.is_some_and(|last| {
                 last.is_short = !is_whole && last.pursuit.is_some_and(|at| at <= Instant::now());
                 last.is_short
             });
+
             let sample = match (is_whole, is_short) {
                 (true, _) => whole_sample(trier, image, offset, broker, earlier),
                 (_, true) => {
@@ -215,10 +226,12 @@ impl Trials {
             };
             self.running.spawn(trial(trier, broker, sample, earlier));
         }
+
         self.has_backlog = taken.len() >= PATTERNS_TRIED;
     }
 
-    /// Waits for the next round, and takes the results. A backlog needs no pause.
+    /// Waits for the next round, and takes the results. With a backlog, that round begins as soon
+    /// as the running trials have ended.
     async fn wait(&mut self) {
         let end = Instant::now() + PAUSE;
         while self.has_backlog
@@ -235,7 +248,7 @@ impl Trials {
         }
     }
 
-    /// Whether a whole trial is due.
+    /// Whether a full trial of this broker is due.
     fn is_due(&self, image: &Image, broker: &Broker) -> bool {
         broker.is_active()
             && self.attempts.get(&broker.id.0).is_none_or(|last| {
@@ -246,7 +259,8 @@ impl Trials {
             })
     }
 
-    /// A failure that a crash could explain counts only when it repeats.
+    /// Records the result of a trial. A failure that a crash could explain counts only when it
+    /// repeats.
     fn learn(&mut self, broker: &Broker, mut trial: Trial) {
         let is_open =
             trial.may_be_passing() || trial.has_read == Some(false) && trial.obstacle.is_none();
@@ -280,7 +294,7 @@ impl Trials {
         }
     }
 
-    /// The brokers that can end a doubt are tried soon, unless they have refused.
+    /// Schedules a short trial of each broker that can settle a doubt, unless it has refused.
     fn pursue(&mut self, image: &Image) {
         let mut wanted = BTreeSet::new();
         for example in self.doubts.untried(&self.results) {
@@ -289,22 +303,28 @@ impl Trials {
                 None => wanted.extend(self.results.keys()),
             }
         }
+
         for (id, attempt) in &mut self.attempts {
-            let last = self.results.get(id).filter(|_| wanted.contains(id));
             // After a failure, `learn` relies on the whole pause.
-            if let Some(last) = last.filter(|last| last.obstacle.is_none() && !attempt.has_failed) {
+            if let Some(last) = self.results.get(id)
+                && wanted.contains(id)
+                && last.obstacle.is_none()
+                && !attempt.has_failed
+            {
                 // A broker applies the ACLs a moment after it reports their offset.
-                let wait = match last.is_complete {
-                    true if self.has_backlog => Duration::ZERO,
-                    true => PAUSE,
-                    false => RIGHTS_PAUSE,
+                let wait = if !last.is_complete {
+                    RIGHTS_PAUSE
+                } else if self.has_backlog {
+                    Duration::ZERO
+                } else {
+                    PAUSE
                 };
                 attempt.pursuit.get_or_insert_with(|| Instant::now() + wait);
             }
         }
     }
 
-    /// Each trial repeats within a minute, and one that was refused only a few times sooner.
+    /// Makes each trial repeat within a minute, and sooner if it was refused only a few times.
     fn hurry(&mut self) {
         for attempt in self.attempts.values_mut() {
             let soon = match attempt.refusals {
@@ -341,7 +361,8 @@ struct ExemptionScan {
 }
 
 impl ExemptionScan {
-    /// The search repeats so rarely that it takes about a thousandth of a core.
+    /// The exempt brokers. The search for them repeats so rarely that it takes about a thousandth
+    /// of a core.
     fn renewed(&mut self, image: &Image, settings: &Settings) -> Option<&Exemption> {
         let start = Instant::now();
         if self.next.is_none_or(|next| next <= start) {
@@ -352,11 +373,16 @@ impl ExemptionScan {
     }
 }
 
-/// Runs until the node ends. A slow broker delays further trials, but not the verdicts.
+/// Tries the access to the brokers and publishes the protections, until the node ends. A slow
+/// broker delays further trials, but not the verdicts.
 pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &PeerSettings) {
-    let (mut trials, mut rights, mut switches) = (Trials::default(), None, None);
+    let mut trials = Trials::default();
+    let mut rights = None;
+    let mut switches = None;
     let mut directories = DirectoryScan::default();
-    let (mut is_outdated, mut exempt) = (false, ExemptionScan::default());
+    let mut is_outdated = false;
+    let mut exempt = ExemptionScan::default();
+
     loop {
         trials.wait().await;
         let Some(live) = live.upgrade() else { return };
@@ -364,15 +390,15 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
         if !published.is_current {
             continue;
         }
-        let (image, policy) = (
-            &published.image,
-            SafeguardPolicy::resolve(&published.image, settings),
-        );
+
+        let image = &published.image;
+        let policy = SafeguardPolicy::resolve(image, settings);
         let trier = trier(policy, login, &settings.cluster_id);
         let wanted = [trier.probes_ports, trier.sends_queries, trier.reads_disks];
         if switches.replace(wanted) != Some(wanted) {
             trials = Trials::default();
         }
+
         let before = rights.replace(rights_of(image));
         let has_other_rights = before.is_some_and(|have_changed| have_changed(image));
         is_outdated |= trials
@@ -384,6 +410,7 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
             // The running trials began before the change.
             is_outdated = !trials.running.is_empty();
         }
+
         trials.forget_stopped(image);
         trials.pursue(image);
         let means = Means {
@@ -396,6 +423,7 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
             exemption: exempt.renewed(image, settings),
         };
         live.set_protections(means.standings(), image);
+
         if trials.running.is_empty() && live.activity().allows_search(Instant::now()) {
             trials.start(&trier, image, Offset(published.end.0 - 1));
         }

@@ -14,7 +14,8 @@ use super::clock::Clock;
 use super::inbox::{Inbox, Lane};
 use super::message::Message;
 
-/// Longer than the default `broker.heartbeat.interval.ms`, so each broker sends a heartbeat.
+/// How long a former leader redirects brokers. It is longer than the default
+/// `broker.heartbeat.interval.ms`, so each broker sends a heartbeat in that time.
 const REDIRECT_MS: u64 = 3_000;
 
 /// Responds until [`REDIRECT_MS`] after `led_until`. The disk is closed, so the node neither votes
@@ -49,7 +50,8 @@ pub(super) fn run(
     }
 }
 
-/// `None` closes the connection, as the end of the process would.
+/// The response that sends a broker to `successor`. `None` closes the connection, as the end of the
+/// process would.
 fn respond(raft: &Raft, cluster_id: &str, successor: NodeId, request: &Request) -> Option<Answer> {
     let (listener, fetch) = match request {
         Request::Controller { .. } => {

@@ -23,7 +23,7 @@ const PERIOD: Duration = Duration::from_secs(5);
 /// The API server of Kubernetes gets its requests only in every sixth period.
 const REMOTE_PERIODS: u32 = 6;
 
-/// The security settings of a configuration, and the metadata that logins use.
+/// The security settings of a config, and the metadata that authentication uses.
 #[derive(Debug)]
 pub(super) struct Secured {
     pub(super) published: Arc<ArcSwap<Published>>,
@@ -60,7 +60,8 @@ pub(super) fn secure(config: &Config) -> Result<(Secured, Vec<Finding>), Vec<Fin
     Ok((secured, warnings))
 }
 
-/// The login of a process without listeners. Warnings concern only the server side of its entry.
+/// Loads the SASL credentials of a process without listeners. Warnings are dropped: they concern
+/// only the server side of its JAAS entry.
 pub(super) fn client_login(scope: &Scope) -> Result<Arc<ClientLogin>, Vec<Finding>> {
     let (login, _) = ClientLogin::new(scope)?;
     let scope = scope.for_mechanism(login.mechanism());
@@ -68,10 +69,11 @@ pub(super) fn client_login(scope: &Scope) -> Result<Arc<ClientLogin>, Vec<Findin
     let findings: Vec<_> = tokens
         .flat_map(|it| oauth::load_token(&scope, it))
         .collect();
-    match findings.iter().any(Finding::refuses) {
-        true => Err(findings),
-        false => Ok(Arc::new(login)),
+
+    if findings.iter().any(Finding::refuses) {
+        return Err(findings);
     }
+    Ok(Arc::new(login))
 }
 
 impl Secured {
@@ -90,16 +92,16 @@ impl Secured {
     /// runtime.
     pub(super) fn keep_current(&self, config: &Config) {
         let now = net::wall_clock();
-        let outgoing = self
-            .security
-            .outgoing
-            .tls
-            .as_ref()
-            .filter(|_| config.listeners.is_empty());
+        let outgoing = if config.listeners.is_empty() {
+            self.security.outgoing.tls.as_ref()
+        } else {
+            None
+        };
         let name = config.controller_listener_names.first().map(String::as_str);
         let all = self.security.tls().chain(name.zip(outgoing));
         let https = self.http.as_ref().and_then(http::Settings::tls);
         let all = all.chain(https.map(|tls| (http::LISTENER, tls)));
+
         let listeners = all.map(|(name, tls)| Watched {
             scope: config.scope(name),
             listener: name.to_owned(),
@@ -117,6 +119,7 @@ impl Secured {
                 config.node_id,
             ));
         }
+
         for validator in self.security.validators() {
             tokio::spawn(oauth::follow_keys(validator));
         }
@@ -135,10 +138,10 @@ struct Watched {
     warned: Urgency,
 }
 
-/// The values of providers.
+/// The config values that come from config providers, and the state of their reload.
 struct Values {
     provided: Provided,
-    /// Whether the last attempt failed, which is logged once.
+    /// Whether the last reload has failed. Such a failure is logged only once.
     is_failing: bool,
     periods: u32,
 }
@@ -220,9 +223,13 @@ impl Watched {
         if urgency > self.warned
             && let Some(expiry) = self.tls.expiry()
         {
-            let (listener, subject) = (&self.listener, OneLine(&expiry.subject));
+            let listener = &self.listener;
+            let subject = OneLine(&expiry.subject);
             let minutes = (expiry.end.0 - now.0) / 60_000;
-            let (days, hours, minutes) = (minutes / 1_440, minutes / 60 % 24, minutes % 60);
+            let days = minutes / 1_440;
+            let hours = minutes / 60 % 24;
+            let minutes = minutes % 60;
+
             match urgency {
                 Urgency::Expired => tracing::error!(
                     "The certificate of listener {listener} ({subject}) has expired: other nodes \
@@ -234,6 +241,7 @@ impl Watched {
                 ),
             }
         }
+
         self.warned = urgency;
     }
 }
@@ -242,7 +250,8 @@ fn urgency(tls: &Tls, now: Timestamp) -> Urgency {
     tls.expiry().map_or(Urgency::None, |it| it.urgency(now))
 }
 
-/// The dynamic keys of listeners for this node. As in Java, those for all nodes have no effect.
+/// The dynamic listener configs of this node. As in the Java controller, those for all nodes have
+/// no effect.
 fn changes(image: &Image, node: NodeId) -> Vec<(String, String)> {
     let config = image.config(&ConfigResource::broker(node));
     let pairs = config.into_iter().flat_map(|config| config.iter());

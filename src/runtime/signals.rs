@@ -5,10 +5,10 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 const NO_SIGNALS: &str = "Cannot receive signals";
 
-/// Signals since before the start.
+/// The signals that the process handles. It listens for them before the node starts.
 pub(super) struct Signals {
     pub(super) stop: StopSignals,
-    /// SIGUSR1.
+    /// SIGUSR1, which requests a snapshot.
     pub(super) snapshot: Signal,
 }
 
@@ -16,12 +16,12 @@ pub(super) struct Signals {
 pub(super) struct StopSignals {
     interrupt: Signal,
     terminate: Signal,
-    /// `None` under `nohup`.
+    /// SIGHUP; `None` under `nohup`.
     hangup: Option<Signal>,
 }
 
 impl Signals {
-    /// Must be called inside a tokio runtime.
+    /// Installs the signal handlers. Must be called inside a tokio runtime.
     pub(super) fn listen() -> anyhow::Result<Self> {
         let listen = |kind| signal(kind).context(NO_SIGNALS);
         let hangup = SignalKind::hangup();

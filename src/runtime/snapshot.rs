@@ -60,8 +60,8 @@ impl Loader {
     }
 }
 
-/// The image and everything else that a running node needs of the snapshot `id` in the partition's
-/// directory. The clock only paces its log lines.
+/// Loads the image and everything else that a running node needs from the snapshot `id` in the
+/// partition's directory. The clock only paces its log lines.
 ///
 /// # Errors
 /// The file and what is wrong with it. With `skips`, records that cannot be applied are counted.
@@ -90,7 +90,7 @@ pub fn load_whole<'a>(
 /// The records of one batch with their numbers, or why they cannot be used.
 #[derive(Default)]
 struct Decoded {
-    /// Of the batch in the file.
+    /// The position of the batch in the file.
     position: u64,
     records: Vec<(Offset, Result<Record, DecodeError>)>,
 }
@@ -162,7 +162,8 @@ fn replay(replayer: &mut Replayer, batch: &Decoded, offset: Offset) -> anyhow::R
         |replayer, (number, record)| {
             let replayed = replayer.visit(record.as_ref(), offset, &mut Numbered(*number));
             replayed.map_err(|bad| {
-                let (position, why) = (batch.position, bad.cause);
+                let position = batch.position;
+                let why = bad.cause;
                 anyhow!("record {number} of the snapshot, in the batch at byte {position}: {why}")
             })
         },

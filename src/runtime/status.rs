@@ -18,7 +18,7 @@ use crate::observer::tree::Provenance;
 
 /// The time between two statuses, in milliseconds.
 const PERIOD_MS: u64 = 250;
-/// Older progress of other replicas is not shown.
+/// The maximum age of a DescribeQuorum response whose progress of other replicas is shown.
 const DESCRIBED_MS_MAX: u64 = 5_000;
 
 /// What [`super::prober`] finds out over the network.
@@ -27,9 +27,9 @@ pub(super) struct Probed {
     /// The last response of the leader to DescribeQuorum, with its time.
     pub(super) described: ArcSwapOption<(tokio::time::Instant, DescribeQuorumResponse)>,
     pub(super) reachability: ArcSwap<Reachability>,
-    /// See [`Status::is_kraftd`].
+    /// For each voter, whether it runs kraftd; see [`Status::is_kraftd`].
     pub(super) is_kraftd: ArcSwap<BTreeMap<NodeId, bool>>,
-    /// See [`Status::protections`].
+    /// The protections that each voter reports; see [`Status::protections`].
     pub(super) protections: ArcSwap<BTreeMap<NodeId, Arc<[Standing]>>>,
 }
 
@@ -41,7 +41,7 @@ pub(super) struct Reporter {
     pub(super) probed: Arc<Probed>,
     /// The listeners with TLS, by name.
     pub(super) tls: Vec<(String, Tls)>,
-    /// Role, epoch, leader, and whether the node is active and current.
+    /// The last status's role, epoch and leader, and whether the node was active and current.
     last: (RoleName, Epoch, Option<NodeId>, bool, bool),
     failing_since: BTreeMap<PeerName, Instant>,
 }
@@ -56,16 +56,25 @@ impl Reporter {
 
     /// A new status, if one is due.
     pub(super) fn take(&mut self, now: Now, node: &mut Node, peers: &Peers) -> Option<Status> {
-        let (it, leader) = (node.published(), node.responding_leader(now));
-        let state = (it.role.clone(), it.epoch, leader, it.active, it.is_current);
+        let published = node.published();
+        let leader = node.responding_leader(now);
+        let state = (
+            published.role.clone(),
+            published.epoch,
+            leader,
+            published.active,
+            published.is_current,
+        );
         if now.instant < self.next && state == self.last {
             return None;
         }
         (self.next, self.last) = (now.instant.plus_ms(PERIOD_MS), state);
+
         let mut status = node.status(now);
         status.started = self.started.wall;
         status.uptime_ms = now.instant.since(self.started.instant);
         status.leader_since = status.leader_since.max(now.wall_at(self.started.instant));
+
         // Voters that fetch from this node have connected and logged in.
         if status.is_active {
             let confirmed = Arc::new(Reachability::Confirmed);
@@ -82,6 +91,7 @@ impl Reporter {
                 tls.expiry().filter(|it| it.is_overdue(now.wall))?.end,
             ))
         }));
+
         if let Some(described) = &*self.probed.described.load() {
             add_described(&mut status, described);
         }
@@ -123,11 +133,14 @@ impl Reporter {
     }
 }
 
-/// For the node's own view, so that commands show what its page shows.
+/// The report that the node adds to its own view of the quorum, so that commands show what its page
+/// shows.
 pub(super) fn report(live: &Live) -> NodeReport {
-    let ((status, now), last) = (live.status_now(), Provenance::of(&live.published()));
+    let (status, now) = live.status_now();
+    let last = Provenance::of(&live.published());
     let applied = last.applied();
     let brokers = live.published().image.brokers().keys().copied().collect();
+
     NodeReport {
         refusals: refusals().report(status.node_id, tokio::time::Instant::now(), now),
         brokers: Some(brokers),
@@ -154,6 +167,7 @@ fn add_described(
         let endpoint = node.and_then(|node| node.endpoints.first());
         voter.address = endpoint.map(|(_, host, port)| Replica::address(host, *port));
     }
+
     let age_ms = u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX);
     let is_recent = age_ms < DESCRIBED_MS_MAX;
     if status.leader.is_some() && is_recent && described.hint.epoch == status.epoch {
@@ -165,10 +179,9 @@ fn add_described(
         );
         status.leader_answer = Some(described.clone());
         status.reported_at = Some(Timestamp(status.at.0.saturating_sub_unsigned(age_ms)));
-        if let Some(own) = described
-            .local_status
-            .as_ref()
-            .filter(|_| !status.is_active)
+
+        if let Some(own) = &described.local_status
+            && !status.is_active
         {
             status.notes.clone_from(&own.notes);
             let others = own

@@ -19,13 +19,14 @@ use super::log_file::LogFile;
 /// The size of the buffer for log lines.
 const PENDING_BYTES_MAX: usize = 4 << 20;
 
-/// The same for other lines: panics, and why the process ends.
+/// The size of the buffer for other lines: panics, and why the process ends.
 const IMPORTANT_BYTES_MAX: usize = 2 * PENDING_BYTES_MAX;
 
 /// Writes up to this size do not mix with those of other processes to the same pipe (`PIPE_BUF`).
 const ATOMIC_BYTES_MAX: usize = 4_096;
 
-/// So many writes take at least this time. Otherwise each line of a flood would wake the writer.
+/// The number of writes that take at least [`BURST`]. Otherwise each line of a flood would wake the
+/// writer.
 const BURST_WRITES: usize = 16;
 const BURST: Duration = Duration::from_millis(20);
 
@@ -121,7 +122,7 @@ pub(super) fn exit(code: i32) -> ! {
     std::process::exit(code)
 }
 
-/// Flushes, because an abort may follow.
+/// Prints a panic and flushes it, because an abort may follow.
 fn print_panic(panic: &PanicHookInfo<'_>) {
     let thread = thread::current();
     let name = thread.name().unwrap_or("<unnamed>");
@@ -150,7 +151,7 @@ struct Lines {
 
 struct Pending {
     bytes: Vec<u8>,
-    /// Dropped lines after `bytes`.
+    /// The number of lines that were dropped after those in `bytes`.
     dropped: u64,
     /// The writer has taken lines that are not written yet.
     is_writing: bool,

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use crate::observer::source::live::Live;
 
-/// Enough for a `WatchdogSec` of 2 or more.
+/// The interval between two notifications. It is enough for a `WatchdogSec` of 2 or more.
 const PERIOD: Duration = Duration::from_millis(500);
 
 /// Reports the node until `stop` closes, if systemd started it. The node counts as started without
@@ -41,7 +41,7 @@ pub(super) async fn notify(live: Arc<Live>, mut stop: watch::Receiver<()>) {
     }
 }
 
-/// The socket is not connected, so that it outlasts a restart of systemd.
+/// Opens the notification socket. It is not connected, so that it outlasts a restart of systemd.
 fn open(name: &str) -> io::Result<(UnixDatagram, SocketAddr)> {
     let address = match name.strip_prefix('@') {
         #[cfg(target_os = "linux")]

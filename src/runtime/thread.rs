@@ -15,7 +15,7 @@ type Work = Box<dyn FnOnce() + Send>;
 /// Runs functions on the core thread, one at a time.
 pub(super) struct CoreThread(Sender<Work>);
 
-/// The functions for the thread that calls [`Self::run`].
+/// The queue of functions for the thread that calls [`Self::run`].
 pub(super) struct WorkQueue(Receiver<Work>);
 
 pub(super) fn core_thread() -> (CoreThread, WorkQueue) {

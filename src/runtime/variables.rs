@@ -42,13 +42,12 @@ pub(super) fn apply(
             );
         }
     }
+
     if let Some(text) = variable(RESTORED) {
         let applies = is_restored(&text, written, now.wall)?;
         options.is_restored |= applies;
-        let (effect, written) = (
-            if applies { "applies" } else { "has no effect" },
-            iso_time(written),
-        );
+        let effect = if applies { "applies" } else { "has no effect" };
+        let written = iso_time(written);
         tracing::info!("{RESTORED}={text} {effect}: the newest record is from {written}");
     }
     Ok(())
@@ -59,7 +58,8 @@ fn parse_position(text: &str) -> Option<(Epoch, Offset)> {
     Some((Epoch(epoch.parse().ok()?), Offset(end.parse().ok()?)))
 }
 
-/// A directory with a record from after the restore has recovered, or has recorded its loss.
+/// Whether the restore at the time in `text` still applies. A directory with a record from after
+/// the restore has recovered, or has recorded its loss.
 fn is_restored(text: &str, written: Timestamp, now: Timestamp) -> anyhow::Result<bool> {
     let problem = match text.parse().map(jiff::Timestamp::as_millisecond) {
         Ok(ms) if ms < written.0 => return Ok(false),

@@ -23,11 +23,13 @@ use crate::observer::clients::quorum::view;
 use crate::observer::source::live::Live;
 
 const TICK: Duration = Duration::from_secs(1);
-/// The pause between two queries of a voter: while something is wrong, and otherwise.
+/// The interval between two queries of a voter while something is wrong.
 const ALERT_PAUSE: Duration = Duration::from_secs(2);
+/// The interval between two queries of a voter while nothing is wrong.
 const CALM_PAUSE: Duration = Duration::from_secs(10);
-/// The voter logs each refused login, and each denial.
+/// The backoff after a failed authentication, which the voter logs each time.
 const REFUSED_PAUSE: Duration = Duration::from_secs(30);
+/// The backoff after a denied request, which the voter logs each time.
 const DENIED_PAUSE: Duration = Duration::from_secs(600);
 
 /// What this node knows of one process of a voter.
@@ -35,7 +37,8 @@ struct Known {
     incarnation: Option<Uuid>,
     asked_at: Instant,
     heard: Heard,
-    /// A failed query does not outdate the implementation and the protections in this view.
+    /// The view from the last successful query. A failed query does not outdate the implementation
+    /// and the protections in it.
     last_view: Option<VoterFacts>,
 }
 
@@ -62,7 +65,8 @@ impl Known {
 struct Absences(BTreeMap<NodeId, Instant>);
 
 impl Absences {
-    /// `process` gives the incarnation with which a controller is registered.
+    /// Records which voters are down or have restarted. `process` gives the incarnation with which
+    /// a controller is registered.
     fn note(
         &mut self,
         status: &Status,
@@ -97,34 +101,41 @@ fn is_late(status: &Status, voter: &Replica) -> bool {
     health::leader_progress(status).is_some() && contact == Contact::NotFetching
 }
 
-/// Runs until its task is dropped.
+/// Queries the other voters and publishes their views, until its task is dropped.
 pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Arc<Probed>) {
     let mut known = BTreeMap::<NodeId, Known>::new();
     let mut absences = Absences::default();
     loop {
         let is_wanted = timeout(TICK, live.voters().wanted()).await.is_ok();
-        let (status, asked_at) = (live.status(), Instant::now());
+        let status = live.status();
+        let asked_at = Instant::now();
         let process = |id| Some(live.published().image.controllers().get(&id)?.incarnation);
         absences.note(&status, &known, process, asked_at);
         known.retain(|id, old| {
             old.incarnation == process(*id) && status.voters.iter().any(|voter| voter.id == *id)
         });
+
         let findings = quorum::findings(&live.quorum_facts(&status), status.at);
         let has_fault =
             |voter: &Replica| health::fault(&status, voter).is_some() || is_late(&status, voter);
-        let pause = match findings.iter().any(|found| found.is_problem())
-            || status.voters.iter().any(has_fault)
-        {
-            _ if is_wanted => Duration::ZERO,
-            true => ALERT_PAUSE,
-            false => CALM_PAUSE,
+        let is_alert =
+            findings.iter().any(|found| found.is_problem()) || status.voters.iter().any(has_fault);
+        let pause = if is_wanted {
+            Duration::ZERO
+        } else if is_alert {
+            ALERT_PAUSE
+        } else {
+            CALM_PAUSE
         };
+
         let queries = status.voters.iter().filter_map(|voter| {
-            let (id, old) = (voter.id, known.get(&voter.id));
+            let id = voter.id;
+            let old = known.get(&id);
             let address = HostPort::parse(voter.address.as_deref()?)?;
             let is_due = id != status.node_id && old.is_none_or(|old| old.is_due(&status, pause));
             is_due.then(|| {
-                let (peers, last) = (peers.clone(), old.and_then(|old| old.last_view.clone()));
+                let peers = peers.clone();
+                let last = old.and_then(|old| old.last_view.clone());
                 async move {
                     (
                         id,
@@ -134,6 +145,7 @@ pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Ar
             })
         });
         let queries = JoinSet::from_iter(queries);
+
         for (id, view) in queries.join_all().await {
             let last_view = view.clone().ok().or_else(|| known.remove(&id)?.last_view);
             let heard = Heard {
@@ -151,6 +163,7 @@ pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Ar
                 },
             );
         }
+
         let views = known
             .iter()
             .filter_map(|(id, old)| Some((*id, old.last_view.as_ref()?)));
@@ -161,6 +174,7 @@ pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Ar
         let protections = views
             .filter_map(|(id, view)| Some((id, view.own.as_ref()?.report.protections[..].into())));
         probed.protections.store(Arc::new(protections.collect()));
+
         let heard = known.iter().map(|(id, old)| {
             let heard = Heard {
                 returned_ms: absences.elapsed_ms(*id),

@@ -15,7 +15,7 @@ use kraftd_shell::server::brokers::{Edge, Pool, Target};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-/// A visit reads the followers of so many delayed partitions.
+/// The maximum number of delayed partitions whose followers one visit queries.
 const DELAYED_MAX: usize = 4;
 
 type LogEnds = Result<Vec<Result<LogEnd, NoLogEnd>>, Reason>;
@@ -78,7 +78,8 @@ impl Runner {
         (job, outcome)
     }
 
-    /// A former leader rightly refuses, and the image of the job can be old.
+    /// Queries the broker as the coordinator of the groups in `probes`. A former leader rightly
+    /// refuses, and the image of the job can be old.
     async fn groups(
         &self,
         broker: &Target,
@@ -121,10 +122,12 @@ impl Runner {
     }
 
     async fn own_ends(&self, broker: &Target, probes: &[Probe], edge: Edge) -> Ends {
-        let (mut ends, start) = (Ends::default(), Instant::now());
+        let mut ends = Ends::default();
+        let start = Instant::now();
         if probes.is_empty() {
             return ends;
         }
+
         let result = offsets(&self.pool, broker, probes, edge).await;
         match &result {
             Ok(_) => ends.round_trip_ms = start.elapsed().as_millis().try_into().ok(),
@@ -135,15 +138,15 @@ impl Runner {
     }
 
     async fn visit(&self, leader: &Target, probes: &[Probe]) -> Ends {
-        let (mut ends, id) = (self.own_ends(leader, probes, Edge::End).await, leader.id.0);
+        let mut ends = self.own_ends(leader, probes, Edge::End).await;
+        let id = leader.id.0;
         if !ends.denied.is_empty() || ends.offsets.values().all(|end| *end == 0) {
             return ends;
         }
+
         sleep(Duration::from_millis(LATE_MS)).await;
-        let (committed, mut delayed) = (
-            self.own_ends(leader, probes, Edge::HighWatermark).await,
-            Vec::new(),
-        );
+        let committed = self.own_ends(leader, probes, Edge::HighWatermark).await;
+        let mut delayed = Vec::new();
         for probe in probes {
             match ends.of(probe, id).zip(committed.of(probe, id)) {
                 Some((end, watermark)) if watermark < end => delayed.push(probe),
@@ -156,6 +159,7 @@ impl Runner {
                 None => {}
             }
         }
+
         delayed.truncate(DELAYED_MAX);
         self.add_peers(&mut ends, &delayed).await;
         ends
@@ -168,7 +172,8 @@ impl Runner {
             let own = probes.iter().filter(|probe| probe.peers.contains(id));
             let own = Vec::from_iter(own.copied().cloned());
             if !own.is_empty() {
-                let (pool, broker) = (Arc::clone(&self.pool), broker.clone());
+                let pool = Arc::clone(&self.pool);
+                let broker = broker.clone();
                 queries.spawn(async move {
                     (
                         broker.id,
@@ -178,6 +183,7 @@ impl Runner {
                 });
             }
         }
+
         for (id, result, own) in queries.join_all().await {
             add(ends, id, &own, result);
         }

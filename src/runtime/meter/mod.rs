@@ -31,7 +31,7 @@ use super::protections::{keep_trying, rights_of};
 use crate::observer::source::live::Live;
 
 const TICK: Duration = Duration::from_millis(TICK_MS);
-/// A node publishes its readings after so many ticks.
+/// The number of ticks after which a node publishes its readings.
 const TICKS_PER_REPORT: usize = 4;
 
 pub struct Measurement {
@@ -51,7 +51,8 @@ impl Measurement {
         }
     }
 
-    /// `offset` is that of the image in the metadata log.
+    /// Bundles the current state that the meter judges by. `offset` is that of the image in the
+    /// metadata log.
     pub fn present<'a>(
         &self,
         image: &'a Image,
@@ -76,7 +77,7 @@ impl Measurement {
         )
     }
 
-    /// The ACLs or the users have changed.
+    /// Forgets which queries were denied, because the ACLs or the users have changed.
     fn forget_denials(&mut self) {
         self.pool.forget_refusals();
         self.meter.forget_denials(self.now());
@@ -113,20 +114,21 @@ impl Measurement {
     }
 }
 
-/// How a node measures.
+/// How a node connects to the brokers to measure them, and who reads the results.
 pub(super) struct Duty {
     pub(super) settings: PeerSettings,
     pub(super) listener: Option<String>,
-    /// The listener is that of `--bootstrap-server`.
+    /// Whether `listener` is the listener of `--bootstrap-server`.
     pub(super) is_at_entrance: bool,
-    /// Otherwise only commands see the readings, and they ask the active controller.
+    /// Whether the node serves HTTP. Otherwise only commands see the readings, and they ask the
+    /// active controller.
     pub(super) has_http: bool,
-    /// `None` for an observer.
+    /// The settings of the controller; `None` for an observer.
     pub(super) controller: Option<Settings>,
 }
 
 impl Duty {
-    /// PLAINTEXT without `login`.
+    /// The duty of a controller. Without `login`, it connects to the brokers with PLAINTEXT.
     pub(super) fn of_controller(
         own: &Settings,
         login: Option<PeerSettings>,
@@ -142,7 +144,8 @@ impl Duty {
         }
     }
 
-    /// A search of all partitions must not delay the sockets, so the meter has its own thread.
+    /// Starts the meter on its own thread, because a search of all partitions must not delay the
+    /// sockets.
     pub(super) fn spawn(self, live: &Arc<Live>) {
         if let Some(own) = &self.controller {
             live.update_report(|report| {
@@ -175,12 +178,14 @@ impl Duty {
     }
 
     fn pool(&self, live: &Live) -> Arc<Pool> {
-        let (login, listener) = (self.settings.clone(), self.listener.clone());
+        let login = self.settings.clone();
+        let listener = self.listener.clone();
         Arc::new(Pool::new(login, live.status().cluster_id.clone(), listener))
     }
 
     async fn measure(&self, live: Weak<Live>) {
-        let (mut running, mut rights) = (None::<Measurement>, None);
+        let mut running: Option<Measurement> = None;
+        let mut rights = None;
         while let Some(live) = live.upgrade() {
             let before = rights.replace(rights_of(&live.published().image));
             if let Some(running) = &mut running
@@ -188,6 +193,7 @@ impl Duty {
             {
                 running.forget_denials();
             }
+
             let Some(warn_percent) = self.warn_percent(&live) else {
                 if running.take().is_some() {
                     live.set_measured(Brokers::new(), Default::default());
@@ -195,6 +201,7 @@ impl Duty {
                 sleep(TICK * TICKS_PER_REPORT as u32).await;
                 continue;
             };
+
             let own = self.controller.as_ref();
             let open = own
                 .filter(|own| own.authorizer.is_none())
@@ -207,6 +214,7 @@ impl Duty {
                 };
                 Measurement::new(Meter::new(plan, BTreeSet::new()), self.pool(&live))
             });
+
             let metadata = || {
                 let published = live.published();
                 (published.image.clone(), live.log_offset(&published))
@@ -224,11 +232,13 @@ impl Duty {
         }
     }
 
-    /// `None` while this node does not measure.
+    /// The disk usage in percent from which to warn; `None` while this node does not measure.
     fn warn_percent(&self, live: &Live) -> Option<i64> {
-        let (published, status) = (live.published(), live.status());
+        let published = live.published();
+        let status = live.status();
         let quorum = quorum_view(&status);
         let policy = SafeguardPolicy::resolve(&published.image, &quorum);
+
         let may_query = status.only_observes || policy.sends_queries();
         let is_wanted = (self.has_http || status.is_active)
             && published.is_current

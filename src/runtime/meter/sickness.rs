@@ -14,9 +14,10 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The time between two warnings about brokers that cannot be queried.
 const WARN_PAUSE: Duration = Duration::from_secs(3_600);
 
-/// Ends with the node.
+/// Samples the brokers and publishes the diagnoses, until the node ends.
 pub(super) async fn keep_looking(live: Weak<Live>, pool: impl Fn(&Live) -> Arc<Pool>) {
-    let (mut rounds, mut next_warning) = (None, Instant::now());
+    let mut rounds = None;
+    let mut next_warning = Instant::now();
     while let Some(live) = live.upgrade() {
         if !is_needed(&live) {
             rounds = None;
@@ -24,14 +25,18 @@ pub(super) async fn keep_looking(live: Weak<Live>, pool: impl Fn(&Live) -> Arc<P
             sleep(PAUSE).await;
             continue;
         }
+
         let rounds =
             rounds.get_or_insert_with(|| Rounds::new(pool(&live), BrokerMonitor::SAMPLE_SIZE));
         let found = Sampled {
             diagnoses: rounds.next(|| live.published().image.clone()).await,
             stalled: rounds.stalled(),
         };
+
         let obstacle = rounds.take_obstacle();
-        if let Some(why) = obstacle.as_ref().filter(|_| next_warning <= Instant::now()) {
+        if let Some(why) = &obstacle
+            && next_warning <= Instant::now()
+        {
             next_warning = Instant::now() + WARN_PAUSE;
             tracing::warn!(
                 "Sick brokers may go unnoticed: {why}; see docs/observer.md#sick-brokers"

@@ -19,17 +19,17 @@ use crate::observer::clients::brokers;
 use crate::runtime::monitor::Monitor;
 
 const WAITING: &str = "Waiting for a broker to respond";
-/// The longest pauses between two attempts: the controllers log each failed login.
+/// The longest backoffs between two attempts: the controllers log each failed authentication.
 const PAUSE_MAX: Duration = Duration::from_secs(8);
 const STANDBY_PAUSE_MAX: Duration = Duration::from_secs(60);
 
-/// How far a request came.
+/// What stopped a request to a bootstrap server, ordered by how far the request came.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Obstacle {
     /// The port is no controller's, or needs other settings.
     WrongPort,
     NoResponse,
-    /// The user may not fetch the log.
+    /// The principal may not fetch the log.
     FetchDenied,
     Rejected,
     /// The cluster is too old for the request, or the controller has no metadata yet.
@@ -37,8 +37,9 @@ pub(super) enum Obstacle {
     Denied,
 }
 
-/// The first valid response of any server; else the furthest attempt, and the reasons of all.
-/// With `must_fetch`, a server that would deny the log does not count.
+/// Returns the first valid response of any server; else the obstacle of the attempt that came
+/// furthest, and the reasons of all. With `must_fetch`, a server that would deny the log does not
+/// count.
 pub(super) async fn discover(
     settings: &PeerSettings,
     servers: &[HostPort],
@@ -47,11 +48,14 @@ pub(super) async fn discover(
 ) -> Result<Cluster, (Obstacle, String)> {
     let mut calls = JoinSet::new();
     for server in servers {
-        let (settings, server) = (settings.clone(), server.clone());
+        let settings = settings.clone();
+        let server = server.clone();
         let describe = move |it| describe(it, must_fetch, knows_id);
         calls.spawn(async move { (visit(&settings, &server, describe).await, server) });
     }
-    let (mut reasons, mut furthest) = (Vec::new(), Obstacle::WrongPort);
+
+    let mut reasons = Vec::new();
+    let mut furthest = Obstacle::WrongPort;
     while let Some(Ok((outcome, server))) = calls.join_next().await {
         let (obstacle, reason) = match outcome {
             Ok(Ok(cluster)) => return Ok(cluster),
@@ -62,6 +66,7 @@ pub(super) async fn discover(
         furthest = furthest.max(obstacle);
         reasons.push(format!("{server}: {reason}"));
     }
+
     let text = format!("Cannot query a controller at {}", reasons.join("; at "));
     Err((furthest, text))
 }
@@ -77,6 +82,7 @@ async fn describe(
         Err(it) if it.fault == CallFault::Unsupported => Err(ErrorCode::UnsupportedVersion),
         outcome => outcome?,
     };
+
     let needs_alter = !knows_id && matches!(cluster, Err(DENIED));
     if (must_fetch || needs_alter)
         && connection
@@ -84,15 +90,17 @@ async fn describe(
             .await
             .is_ok_and(|it| it.error.code() == DENIED)
     {
-        let (obstacle, rest) = match needs_alter {
-            true => (Obstacle::Denied, format!("and {ALTER}")),
-            false => (Obstacle::FetchDenied, "on the cluster".to_owned()),
+        let (obstacle, rest) = if needs_alter {
+            (Obstacle::Denied, format!("and {ALTER}"))
+        } else {
+            (Obstacle::FetchDenied, "on the cluster".to_owned())
         };
         return Ok(Err((
             obstacle,
             format!("the principal lacks CLUSTER_ACTION {rest}"),
         )));
     }
+
     Ok(cluster.map_err(|code| match code {
         DENIED => (Obstacle::Denied, format!("the principal lacks {ALTER}")),
         ErrorCode::UnsupportedVersion => (
@@ -110,13 +118,17 @@ async fn describe(
 }
 
 impl Observer {
-    /// A service may start before its cluster, or during an outage.
+    /// Waits until a broker responds, if only a broker can name the controllers. A service may
+    /// start before its cluster, or during an outage.
     pub(super) async fn await_broker(&mut self, monitor: &Monitor) -> anyhow::Result<()> {
         let Some(entrance) = self.brokers.as_mut().filter(|entrance| entrance.is_awaited) else {
             return Ok(());
         };
+
         monitor.set_obstacle(Some(WAITING));
-        let (client, mut pause, mut last) = (&entrance.client, PAUSE, String::new());
+        let client = &entrance.client;
+        let mut pause = PAUSE;
+        let mut last = String::new();
         client.start().await?;
         let found = loop {
             let failure = match brokers::query(&client.settings, &client.servers).await {
@@ -124,11 +136,13 @@ impl Observer {
                 Err(failure) if failure.kind == FailureKind::Invalid => bail!(failure),
                 Err(failure) => failure,
             };
+
             let why = format!("{WAITING}. {failure}");
             if why != last {
                 tracing::warn!("{why}; trying again");
                 monitor.set_obstacle(Some(&why));
             }
+
             sleep(pause).await;
             let is_refused = failure.kind == FailureKind::Denied;
             let longest = if is_refused {
@@ -138,6 +152,7 @@ impl Observer {
             };
             (pause, last) = (longest.min(pause * 2), why);
         };
+
         match found.controllers() {
             Ok(servers) => self.client.connect_to(servers)?,
             Err(why) => entrance.why_hidden = Some(why),
@@ -157,13 +172,14 @@ impl Observer {
         why_hidden: Option<Failure>,
     ) -> anyhow::Result<String> {
         if let Some(why) = why_hidden {
-            standby
-                .filter(|_| !self.needs_log())
-                .ok_or_else(|| why.clone())?
-                .set_obstacle(&why.text);
+            match standby {
+                Some(standby) if !self.needs_log() => standby.set_obstacle(&why.text),
+                _ => return Err(why.into()),
+            }
             monitor.set_obstacle(Some(WAITING));
             return std::future::pending().await;
         }
+
         let stored = home.identity()?.and_then(|identity| identity.cluster_id);
         monitor.set_obstacle(Some("Waiting for a controller to respond"));
         self.client.start().await?;
@@ -174,6 +190,7 @@ impl Observer {
             bail!("The controllers belong to cluster {id}, but --cluster-id is {other}");
         }
         self.check_copy(stored.as_ref(), &id)?;
+
         let servers = &mut self.client.config.quorum.bootstrap_servers;
         servers.extend(controllers);
         servers.sort();
@@ -185,7 +202,8 @@ impl Observer {
         self.follow.is_some() || self.rehearse.is_some()
     }
 
-    /// With a `standby`, closed controllers do not end the observer.
+    /// Retries until a controller responds, and returns the cluster id and the controllers. With a
+    /// `standby`, controllers that are closed to this observer do not end it.
     async fn await_controller(
         &mut self,
         home: &Home<'_>,
@@ -195,7 +213,8 @@ impl Observer {
     ) -> anyhow::Result<(String, Vec<HostPort>)> {
         let known = self.cluster_id.as_ref().or(stored);
         let must_fetch = self.copies_once || (standby.is_some() && known.is_some());
-        let (mut attempts, mut pause) = (0_u64, PAUSE);
+        let mut attempts = 0_u64;
+        let mut pause = PAUSE;
         loop {
             let client = &mut self.client;
             let found = discover(
@@ -213,20 +232,22 @@ impl Observer {
                 }
                 Err(failed) => failed,
             };
+
             // A stored copy shows the last state during an outage of the controllers.
             let is_closed = obstacle <= Obstacle::FetchDenied
                 && (obstacle != Obstacle::NoResponse || stored.is_none());
             if is_closed && attempts == 0 && standby.is_some() && self.needs_log() {
                 tracing::warn!("--follow and --rehearse are waiting for the metadata log: {why}");
             }
-            let standby = standby
-                .filter(|_| is_closed)
-                .inspect(|standby| standby.set_obstacle(&why));
+            if is_closed && let Some(standby) = standby {
+                standby.set_obstacle(&why);
+            }
+
             // Without an id, no broker has answered either, so the usual pauses and errors apply.
-            let standby = standby.filter(|_| known.is_some());
+            let uses_standby = standby.is_some() && is_closed && known.is_some();
             match (obstacle, known) {
-                _ if standby.is_some() && attempts == 0 => tracing::info!("{why}; trying again"),
-                _ if standby.is_some() => {}
+                _ if uses_standby && attempts == 0 => tracing::info!("{why}; trying again"),
+                _ if uses_standby => {}
                 (Obstacle::WrongPort, _) => bail!(FailureKind::Unreachable.with(why)),
                 (Obstacle::NoResponse, _) | (Obstacle::Rejected, None) if self.copies_once => {
                     bail!(FailureKind::Unreachable.with(why));
@@ -244,12 +265,16 @@ impl Observer {
                 (_, None) if attempts.is_multiple_of(10) => tracing::warn!("{why}; trying again"),
                 (_, None) => {}
             }
+
             monitor.set_obstacle(Some(&why));
             attempts += 1;
             sleep(pause).await;
-            pause = standby
-                .map_or(PAUSE_MAX, |_| STANDBY_PAUSE_MAX)
-                .min(pause * 2);
+            let longest = if uses_standby {
+                STANDBY_PAUSE_MAX
+            } else {
+                PAUSE_MAX
+            };
+            pause = longest.min(pause * 2);
         }
     }
 }

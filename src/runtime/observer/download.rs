@@ -26,14 +26,16 @@ use tokio::time::timeout;
 
 const RESPONSE_BYTES: i32 = 1 << 20;
 const SEGMENT_BYTES: u64 = 64 << 20;
-/// Of the log and of each snapshot.
+/// The maximum size of the copied log, and of each snapshot.
 const BYTES_MAX: u64 = 16 << 30;
 /// How many epochs are tried for the snapshot at the start of the log.
 const EPOCHS_MAX: usize = 100;
-/// The last round of a search begins after the election of Java's voters.
+/// The number of rounds of a search for the leader. The last one begins after Java controllers have
+/// had time for an election.
 const ROUNDS: usize = 3;
 const ROUND_TIME: Duration = Duration::from_millis(1_500);
-/// The leader does not list such a reader as an observer.
+/// The replica key in the requests for a copy. The leader does not list such a reader as an
+/// observer.
 const READER: ReplicaKey = ReplicaKey {
     id: NodeId::NONE,
     directory: Uuid::nil(),
@@ -59,7 +61,7 @@ pub(super) struct Leader {
 }
 
 impl Leader {
-    /// The first of `servers` that leads, else the leader that one of them names.
+    /// Connects to the first of `servers` that leads, else to the leader that one of them names.
     pub(super) async fn find(
         settings: &PeerSettings,
         servers: &[HostPort],
@@ -85,7 +87,8 @@ impl Leader {
         None
     }
 
-    /// The error has the address of the leader, if another node names it.
+    /// Connects to a node if it leads. The error has the address of the leader, if the node names
+    /// another one.
     async fn connect(
         settings: PeerSettings,
         to: HostPort,
@@ -111,10 +114,12 @@ impl Leader {
     /// exclusive.
     pub(super) async fn copy(mut self, dir: &Path) -> Result<Offset, Failure> {
         let first = self.fetch(Offset::ZERO, Epoch(0), 1).await?;
-        let (start, end) = (first.log_start, Offset(first.high_watermark));
+        let start = first.log_start;
+        let end = Offset(first.high_watermark);
         if end <= Offset::ZERO || first.snapshot.is_some_and(|it| it.offset > end) {
             return Err(failed("the leader does not know the high watermark yet"));
         }
+
         let (from, base) = match first.snapshot {
             None => (Offset::ZERO, None),
             Some(newest) if start >= newest.offset || self.purpose == Purpose::State => {
@@ -131,6 +136,7 @@ impl Leader {
             self.require_snapshot(dir, newest).await?;
         }
         self.copy_log(dir, from, base, end).await?;
+
         // A log without this file would look like a lost vote.
         let state = QuorumState {
             epoch: self.epoch,
@@ -140,7 +146,8 @@ impl Leader {
         Ok(end)
     }
 
-    /// The leader does not name its oldest snapshot, but its log starts where that ends.
+    /// Finds and copies the leader's oldest snapshot. The leader does not name it, but its log
+    /// starts where that snapshot ends.
     async fn oldest_snapshot(
         &mut self,
         dir: &Path,
@@ -167,7 +174,8 @@ impl Leader {
         base: Option<OffsetAndEpoch>,
         end: Offset,
     ) -> Result<(), Failure> {
-        let (mut next, mut log) = (from, Log::new(dir));
+        let mut next = from;
+        let mut log = Log::new(dir);
         let mut has_metadata = base.is_some_and(|id| id.offset > Offset::ZERO);
         while next < end {
             let epoch = match base {
@@ -176,6 +184,7 @@ impl Leader {
                 _ => self.epoch,
             };
             let mut records = self.fetch(next, epoch, RESPONSE_BYTES).await?.records;
+
             let before = next;
             while next < end
                 && let Some(batch) = next_batch(&mut records)?
@@ -193,6 +202,7 @@ impl Leader {
                 has_metadata |= !batch.is_control();
                 next = batch.end_offset();
             }
+
             log.flush()?;
             if next == before {
                 return Err(failed(format!(
@@ -200,6 +210,7 @@ impl Leader {
                 )));
             }
         }
+
         if !has_metadata {
             return Err(failed(
                 "the first leader has not committed any metadata yet",
@@ -238,9 +249,10 @@ impl Leader {
         exists.then_some(()).ok_or_else(|| failed(missing))
     }
 
-    /// Returns whether the leader has it.
+    /// Copies the snapshot `id` into `dir`. Returns whether the leader has it.
     async fn copy_snapshot(&mut self, dir: &Path, id: OffsetAndEpoch) -> Result<bool, Failure> {
-        let (mut begun, mut position) = (None, 0);
+        let mut begun = None;
+        let mut position = 0;
         loop {
             let request = Request::FetchSnapshot(FetchSnapshotRequest {
                 cluster_id: Some(self.cluster_id.clone()),
@@ -253,6 +265,7 @@ impl Leader {
             let Response::FetchSnapshot(response) = self.call(request).await? else {
                 return Err(failed("the response is for another API"));
             };
+
             let slice = match (response.error.code(), response.slice) {
                 (ErrorCode::SnapshotNotFound, _) if position == 0 => return Ok(false),
                 (ErrorCode::None, Some(slice)) => slice,
@@ -262,6 +275,7 @@ impl Leader {
             if slice.position != position || slice.bytes.is_empty() || is_too_large {
                 return Err(failed("the leader sent an invalid part of a snapshot"));
             }
+
             position += slice.bytes.len() as i64;
             let mut file = begun.map_or_else(|| CopiedSnapshot::create(dir, id), Ok)?;
             file.append(&slice.bytes[..])?;
@@ -305,23 +319,26 @@ pub(super) async fn in_short_rounds<T, F: Future<Output = Option<T>>>(
     None
 }
 
-/// A response may end inside a batch.
+/// Takes the next whole batch from `records`. A response may end inside a batch.
 fn next_batch(records: &mut Bytes) -> Result<Option<Batch>, Failure> {
     let verified = |batch: Batch| batch.verify_crc().map(|()| batch);
     let batch = Batch::take_from(records).and_then(|it| it.map(verified).transpose());
     batch.map_err(|fault| failed(format!("the leader sent an invalid batch: {fault}")))
 }
 
-/// The record at offset 0 cannot be fetched if it has a batch of its own. It is an election, so
-/// the metadata after it is empty.
+/// Writes an empty snapshot that ends before `next`. The record at offset 0 cannot be fetched if it
+/// has a batch of its own. It is an election, so the metadata after it is empty.
 fn write_empty_snapshot(dir: &Path, next: &Batch) -> Result<(), Failure> {
-    let (offset, epoch, time) = (next.base_offset(), next.epoch(), next.max_timestamp());
+    let offset = next.base_offset();
+    let epoch = next.epoch();
+    let time = next.max_timestamp();
+
     let writer = SnapshotWriter::create(dir, OffsetAndEpoch { offset, epoch }, time, time, &[]);
     writer?.finish()?;
     Ok(())
 }
 
-/// The leader did not send what a copy needs.
+/// The failure for a leader that did not send what a copy needs.
 fn failed(why: impl Into<String>) -> Failure {
     FailureKind::Unreachable.with(why)
 }
@@ -330,9 +347,9 @@ fn failed(why: impl Into<String>) -> Failure {
 struct Log<'a> {
     dir: &'a Path,
     segment: Option<CopiedSegment>,
-    /// The batches of one response are written together.
+    /// The batches of the current response, which are written together.
     unwritten: Vec<u8>,
-    /// Of all batches.
+    /// The total size of all batches.
     bytes: u64,
 }
 

@@ -32,17 +32,19 @@ use crate::runtime::parts;
 use crate::runtime::{feed, systemd};
 
 const PERIOD: Duration = Duration::from_secs(1);
-/// After this time, the next broker gets the queries.
+/// The request timeout, after which the next broker gets the queries.
 const TIMEOUT: Duration = Duration::from_secs(4);
 const TICK: Duration = Duration::from_millis(250);
-/// A broker logs each failed login, so the pause after a failure doubles up to this limit.
+/// The longest backoff. A broker logs each failed authentication, so the backoff after a failure
+/// doubles up to this limit.
 const PAUSE_MAX: Duration = Duration::from_secs(16);
-/// A client can ask for a whole reading. The brokers then rest for a multiple of its time.
+/// An HTTP client can ask for a full reading of the brokers. The next one then waits for this
+/// multiple of its duration.
 const REST_FACTOR: u32 = 4;
 const REST_MAX: Duration = Duration::from_secs(15);
-/// Longer than an election.
+/// How long the log may lack a leader before the fallback begins. It is longer than an election.
 const LEADERLESS_MS: u64 = 5_000;
-/// A reading that takes longer makes the last one outdated.
+/// A reading of the brokers that takes longer than this makes the last one outdated.
 const READING_MS_MAX: u64 = 20_000;
 
 /// A fallback that waits until the log fails.
@@ -60,7 +62,8 @@ impl Standby {
 }
 
 impl Observer {
-    /// `None` without brokers or HTTP.
+    /// Starts the thread that queries the brokers while the log fails. Returns `None` without
+    /// brokers or HTTP.
     pub(super) async fn start_fallback(
         &self,
         log: &Arc<Live>,
@@ -79,14 +82,14 @@ impl Observer {
                 return Ok(None);
             }
         };
-        let (config, cluster_id) = (
-            &self.client.config,
-            self.cluster_id.clone().unwrap_or_default(),
-        );
+
+        let config = &self.client.config;
+        let cluster_id = self.cluster_id.clone().unwrap_or_default();
         let mut login = entrance.client.settings.clone();
         if !entrance.client.has_timeout {
             login.request_timeout = TIMEOUT;
         }
+
         let fallback = Fallback {
             login,
             servers: entrance.client.servers.clone(),
@@ -104,6 +107,7 @@ impl Observer {
             dir: dir.path().to_path_buf(),
             clock,
         };
+
         let obstacle = Arc::clone(&fallback.obstacle);
         fallback
             .spawn()
@@ -116,24 +120,25 @@ impl Observer {
 }
 
 struct Fallback {
-    /// The login for the brokers.
+    /// The connection settings and credentials for the brokers.
     login: PeerSettings,
     servers: Vec<HostPort>,
-    /// Has the identity of this observer. The cluster id is empty if it is unknown.
+    /// A status with the identity of this observer. The cluster id is empty if it is unknown.
     identity: Status,
     settings: Arc<Settings>,
     measures: bool,
-    /// The node that follows the log, and why it has not started.
+    /// The node that follows the log.
     log: Arc<Live>,
+    /// Why the node that follows the log has not started.
     obstacle: Arc<ArcSwapOption<Failure>>,
     http: Substitute,
-    /// For the journal.
+    /// The directory for the journal.
     dir: PathBuf,
     clock: Clock,
 }
 
 impl Fallback {
-    /// A long listing must not delay the sockets, so it has its own thread.
+    /// Starts the fallback on its own thread, because a long listing must not delay the sockets.
     fn spawn(self) -> std::io::Result<()> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -229,7 +234,8 @@ impl Fallback {
         }
     }
 
-    /// Ends when the journal is full, or would get changes that no one has made.
+    /// Shows the brokers' view over HTTP. Ends when the journal is full, or would get changes that
+    /// no one has made.
     async fn serve(&self, shown: &mut Option<Shown>) -> anyhow::Result<()> {
         let mut view = self.first_view().await;
         view.has_other_sight = false;
@@ -271,13 +277,16 @@ impl Fallback {
         journal: &mut Journal,
         began: &Cell<Instant>,
     ) -> anyhow::Result<()> {
-        let (mut pause, mut is_wanted, mut next_whole) = (PERIOD, false, Instant::now());
+        let mut pause = PERIOD;
+        let mut is_wanted = false;
+        let mut next_whole = Instant::now();
         while !journal.is_full() {
             let due = began.get() + pause;
             if !is_wanted {
                 is_wanted = timeout_at(due, live.source().wanted()).await.is_ok();
             }
             sleep_until(due.min(next_whole)).await;
+
             began.set(Instant::now());
             let is_whole = is_wanted && next_whole <= began.get();
             let result = view
@@ -286,6 +295,7 @@ impl Fallback {
             if view.has_other_sight {
                 break;
             }
+
             if is_whole {
                 let rest = (REST_FACTOR * began.get().elapsed()).clamp(PERIOD, REST_MAX);
                 (is_wanted, next_whole) = (false, Instant::now() + rest);
@@ -294,6 +304,7 @@ impl Fallback {
                 Ok(()) => PERIOD,
                 Err(_) => PAUSE_MAX.min(2 * pause),
             };
+
             let changes = view.records.replace(Vec::new()).unwrap_or_default();
             if view.limits.is_current || !changes.is_empty() {
                 journal.append(changes, self.clock.now().wall)?;
@@ -303,6 +314,7 @@ impl Fallback {
         Ok(())
     }
 
+    /// Renews the status periodically, and marks the view as outdated if a reading takes too long.
     /// `began` is the start of the last reading.
     async fn keep_status_fresh(&self, live: &Live, began: &Cell<Instant>) {
         loop {
@@ -322,7 +334,8 @@ impl Fallback {
         }
     }
 
-    /// `began` is the start of a reading that has renewed everything.
+    /// Publishes the brokers' view. `began` is the start of the reading, if it has renewed
+    /// everything.
     fn publish(&self, live: &Live, view: &ClientView, journal: &Journal, began: Option<Instant>) {
         let mut source = Source::of_brokers(view.limits.clone());
         source.obstacle = self.why_needed();
@@ -348,17 +361,16 @@ impl Fallback {
         live.source().publish(source, began);
     }
 
-    /// Renews the time, and all that the leader's report tells.
+    /// Returns `status` with the current time, and with all that the leader's report tells.
     fn status(&self, mut status: Status, source: &Source) -> Status {
-        let (now, limits) = (
-            self.clock.now(),
-            source.broker_view().cloned().unwrap_or_default(),
-        );
+        let now = self.clock.now();
+        let limits = source.broker_view().cloned().unwrap_or_default();
         let report = limits.report.as_deref();
         let leader = report.and_then(|report| report.hint.leader);
         if leader != status.leader || status.role == RoleName::Unreported {
             (status.leader, status.leader_since) = (leader, now.wall);
         }
+
         let voters = report.into_iter().flat_map(|report| {
             report.voters.iter().map(|voter| {
                 let node = report.nodes.iter().find(|node| node.key.id == voter.key.id);
@@ -369,6 +381,7 @@ impl Fallback {
                 }
             })
         });
+
         Status {
             at: now.wall,
             uptime_ms: now.instant.0,

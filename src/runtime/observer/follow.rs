@@ -25,7 +25,7 @@ const NOT_PRINTED: &str = "Cannot print the changes or save their offset";
 #[derive(Clone, Debug)]
 pub struct Follow {
     after: Option<Offset>,
-    /// Only later events are printed.
+    /// Only events after this time are printed.
     after_time: Option<Timestamp>,
     show_secrets: bool,
     state: Arc<Mutex<State>>,
@@ -33,13 +33,15 @@ pub struct Follow {
 
 #[derive(Debug)]
 struct State {
-    /// Kept in memory, so that it survives a deletion of the directory.
+    /// The first offset whose events are not printed yet. It is kept in memory, so that it survives
+    /// a deletion of the directory.
     position: Option<Offset>,
     error: Option<io::Error>,
 }
 
-/// Before an observer of the quorum takes over `dir` from `--source`. It would replace records that
-/// were never committed, and neither take their lines back nor print the new ones.
+/// Must be called before an observer of the quorum takes over `dir` from `--source`. That observer
+/// would replace records that were never committed, and neither take their lines back nor print the
+/// new ones.
 pub(super) fn forget_source(dir: &Path, follow: Option<&Follow>) -> anyhow::Result<()> {
     let path = dir.join(POSITION_FILE);
     let shown = path.display();
@@ -57,7 +59,7 @@ pub(super) fn forget_source(dir: &Path, follow: Option<&Follow>) -> anyhow::Resu
 }
 
 impl Follow {
-    /// Begins after `after`, else where the last run on the directory ended, else now.
+    /// The printing begins after `after`, else where the last run on the directory ended, else now.
     pub fn new(after: Option<At>, show_secrets: bool) -> Self {
         let (after, after_time) = match after.unwrap_or(At::NEWEST).0 {
             Target::Newest => (None, None),
@@ -76,7 +78,8 @@ impl Follow {
         }
     }
 
-    /// See [`Reader::spawn`]. The log in `dir` is committed at least below `committed`.
+    /// Starts the thread that prints; see [`Reader::spawn`]. The log in `dir` is committed at least
+    /// below `committed`.
     pub(super) fn start(
         &self,
         dir: &Path,
@@ -98,6 +101,7 @@ impl Follow {
             .parse()
             .ok()
             .map(Offset);
+
         let at_time = |time| past::offset_at(live.dir(), time).map_or(Offset::ZERO, Offset::next);
         let known = self.lock().position;
         let position = known.or_else(|| self.after_time.map(at_time)).or(saved);
@@ -107,6 +111,7 @@ impl Follow {
                 path.display()
             );
         }
+
         // The source can replace records before the reader has saved a position.
         self.lock().position = position;
         let mut reader = Reader::new(
@@ -115,7 +120,9 @@ impl Follow {
             self.show_secrets,
         );
         reader.read_ahead(committed)?;
-        let (follow, mut has_begun) = (self.clone(), false);
+
+        let follow = self.clone();
+        let mut has_begun = false;
         reader.spawn(stop.clone(), move |events, next| {
             if let Err(error) = follow.print(&events, next, &file, &stop) {
                 follow.lock().error = Some(error);
@@ -131,8 +138,8 @@ impl Follow {
         })
     }
 
-    /// The position is saved after the lines of each offset, so a crash between the two repeats
-    /// these lines and loses none.
+    /// Prints `events`, and saves the position after the lines of each offset. So a crash between
+    /// the two repeats these lines and loses none.
     fn print(
         &self,
         events: &[Event],

@@ -15,7 +15,8 @@ use kraftd_shell::storage::formats::quorum_state::QUORUM_STATE_FILE;
 use kraftd_shell::storage::fs::lock::DirLock;
 use kraftd_shell::storage::reader::Source;
 
-/// It lists the known controllers, a host and a port in each line.
+/// The file that marks the directory of an observer. It lists the known controllers, a host and a
+/// port in each line.
 const MARKER_FILE: &str = "kraftd-observer";
 /// Where a log is downloaded, until it is complete.
 const DOWNLOAD_DIR: &str = "kraftd-download";
@@ -34,7 +35,8 @@ pub(super) fn new_node_id() -> NodeId {
 pub(super) struct Home<'a>(&'a Path);
 
 impl<'a> Home<'a> {
-    /// Changes nothing. `foreign` are log directories of another node.
+    /// Checks that an observer may use `dir`, and changes nothing. `foreign` are log directories of
+    /// another node.
     pub(super) fn check(dir: &'a Path, foreign: &[PathBuf]) -> anyhow::Result<Self> {
         let refuse = |why: String| {
             Err(anyhow!(
@@ -65,7 +67,7 @@ impl<'a> Home<'a> {
         Ok(Self(dir))
     }
 
-    /// `None` for a new directory.
+    /// The content of `meta.properties`; `None` for a new directory.
     pub(super) fn identity(&self) -> anyhow::Result<Option<MetaProperties>> {
         Ok(MetaProperties::read(&self.0.join(META_PROPERTIES_FILE))?)
     }
@@ -138,10 +140,13 @@ impl<'a> Home<'a> {
     ) -> anyhow::Result<T> {
         let _lock = DirLock::acquire(self.0)?;
         self.discard_download();
-        let (new, partition) = (self.0.join(DOWNLOAD_DIR), self.0.join(PARTITION_DIR));
+
+        let new = self.0.join(DOWNLOAD_DIR);
+        let partition = self.0.join(PARTITION_DIR);
         let created = fs::DirBuilder::new().mode(0o700).create(&new);
         created.map_err(|error| self.failed(&error))?;
         let written = write(&new).await.inspect_err(|_| self.discard_download())?;
+
         let moved = fs::remove_dir_all(&partition).and_then(|()| fs::rename(new, partition));
         moved.map_err(|error| self.failed(&error))?;
         Ok(written)
@@ -170,7 +175,8 @@ impl<'a> Home<'a> {
     }
 }
 
-/// The marker alone proves nothing: the directory may have been formatted for a node since.
+/// Whether `dir` belongs to a broker or controller. The marker file alone proves nothing: the
+/// directory may have been formatted for a node since.
 fn is_formatted_for_node(dir: &Path) -> bool {
     let file = dir.join(META_PROPERTIES_FILE);
     let id = || MetaProperties::read(&file).ok()??.node_id;

@@ -15,13 +15,13 @@ use kraftd_shell::storage::copy::CopiedSegment;
 use kraftd_shell::storage::snapshot::SnapshotWriter;
 use tempfile::TempDir;
 
-/// The first state is a snapshot: a log from offset 0 would claim the whole history.
+/// The id of the snapshot with the first state. A log from offset 0 would claim the whole history.
 const START: OffsetAndEpoch = OffsetAndEpoch {
     offset: Offset(1),
     epoch: Epoch(1),
 };
 const BATCH_RECORDS: usize = 2_000;
-/// Without changes, an empty record shows that the state has lasted.
+/// After this time without changes, an empty record shows that the state has lasted.
 const IDLE_MS: u64 = 5_000;
 const BYTES_MAX: u64 = 256 << 20;
 
@@ -33,7 +33,8 @@ pub(super) struct Journal {
 }
 
 impl Journal {
-    /// `state` has the encoded records of the first image.
+    /// Creates a journal in a new directory below `parent`. `state` has the encoded records of the
+    /// first image.
     pub(super) fn create(
         parent: &Path,
         state: Vec<Vec<u8>>,
@@ -85,7 +86,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Without the image.
+    /// The extent of the journal, as readers see it. The caller adds the image.
     pub(super) fn published(&self) -> Published {
         Published {
             end: self.end,

@@ -31,10 +31,10 @@ pub struct Original {
 }
 
 impl Original {
-    /// `path` is a log directory or a partition's directory.
+    /// Finds the files and their cluster id at `path`, a log directory or a partition's directory.
     ///
     /// # Errors
-    /// Its cluster is unknown, or not the `given` one.
+    /// The cluster of the files is unknown, or not the `given` one.
     pub fn identify(path: &Path, given: Option<&str>) -> Result<Self, Failure> {
         let location = Location::of(path);
         let cluster_id = cluster_of(&location, given)?;
@@ -96,17 +96,17 @@ pub enum Progress {
 /// What the last survey found.
 #[derive(Debug, Default)]
 pub(super) struct Survey {
-    /// That of the source's node.
+    /// The quorum state of the node whose files are copied.
     pub(super) quorum: Option<QuorumState>,
     /// The size of the copy.
     pub(super) bytes: u64,
 }
 
-/// See the module.
+/// Keeps a copy and its image equal to the log in the files of another node.
 #[derive(Debug)]
 pub struct Mirror {
     source: Original,
-    /// `None` until the place in the source is found.
+    /// The reader of the source's log; `None` until the place to continue from is found.
     tail: Option<(Tail, Comparison)>,
     copy: LogCopy,
     image: CopyImage,
@@ -114,14 +114,15 @@ pub struct Mirror {
     survey: Survey,
     next_survey: Instant,
     failed_snapshot: Option<OffsetAndEpoch>,
-    /// Since when the next bytes of the source have been no batch.
+    /// Since when the next bytes of the source have not formed a valid batch.
     blocked_at: Option<Instant>,
     /// See [`Published::replaced_end`].
     replaced_end: Offset,
 }
 
 impl Mirror {
-    /// In place of the offset of a conflict: keep all that the copy has.
+    /// The value for `until` of [`Self::open`] if there is no conflict: it keeps all that the copy
+    /// has.
     pub const ALL: Offset = Offset(i64::MAX);
 
     /// Continues the copy in the partition's directory `dir`, with its records below `until`.
@@ -146,7 +147,7 @@ impl Mirror {
         })
     }
 
-    /// Exclusive.
+    /// The end offset of the copy, exclusive.
     pub(super) const fn end(&self) -> Offset {
         self.copy.extent().end()
     }
@@ -161,7 +162,8 @@ impl Mirror {
 
     /// The image and the log, as readers see them.
     pub fn published(&self) -> Published {
-        let (extent, CopyImage(replayer)) = (self.copy.extent(), &self.image);
+        let extent = self.copy.extent();
+        let CopyImage(replayer) = &self.image;
         Published {
             image: replayer.image().settled().clone(),
             end: extent.end(),
@@ -184,12 +186,14 @@ impl Mirror {
             self.survey(now.wall)?;
             self.next_survey = now.instant.plus_ms(SURVEY_MS);
         }
+
         let Some((mut tail, mut comparison)) = self.tail.take() else {
             return Ok(Progress::None);
         };
         let Some(batches) = tail.read()? else {
             return Ok(Progress::Some);
         };
+
         for (position, batch) in &batches {
             let end = self.end();
             if batch.base_offset() == end {
@@ -201,8 +205,9 @@ impl Mirror {
                 return Ok(Progress::Conflict(offset));
             }
         }
+
         let now = now.instant;
-        self.blocked_at = self.blocked_at.or(Some(now)).filter(|_| tail.is_blocked);
+        self.blocked_at = tail.is_blocked.then_some(self.blocked_at.unwrap_or(now));
         self.tail = Some((tail, comparison));
         if self.blocked_at.is_some_and(|at| now.since(at) > SURVEY_MS) {
             let dir = self.source.dir().display();
@@ -292,7 +297,7 @@ impl Content for CopyImage {
     }
 }
 
-/// Words the reasons of skipped records.
+/// Describes why a record was skipped, without its offset.
 struct WithoutOffset;
 
 impl Visitor for WithoutOffset {

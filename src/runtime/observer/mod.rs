@@ -62,7 +62,8 @@ pub struct Observer {
     pub client: Client,
     pub brokers: Option<Entrance>,
     pub dir: PathBuf,
-    /// Without it, the id comes from the directory or from the cluster.
+    /// The value of `--cluster-id`. Without it, the id comes from the directory or from the
+    /// cluster.
     pub cluster_id: Option<String>,
     pub follow: Option<Follow>,
     /// The directory of a node whose files are read in place of the quorum.
@@ -71,7 +72,7 @@ pub struct Observer {
     pub rehearse: Option<Settings>,
     /// Stop once the log is copied. The leader does not list such a reader as an observer.
     pub copies_once: bool,
-    /// An empty directory gets all the leader's log, not only that after its newest snapshot.
+    /// An empty directory gets the leader's whole log, not only the part after its newest snapshot.
     pub wants_history: bool,
 }
 
@@ -80,7 +81,7 @@ struct Running {
     sender: Sender<Message>,
     ended: oneshot::Receiver<End>,
     peers: Arc<Peers>,
-    /// Dropping it ends the readers of the log.
+    /// Dropping this sender ends the readers of the log.
     readers: watch::Sender<()>,
     printed: Option<oneshot::Receiver<()>>,
 }
@@ -93,13 +94,13 @@ enum Cause {
 }
 
 impl Observer {
-    /// No observer has a lower node id.
+    /// The lowest node id of an observer.
     pub const FIRST_ID: i32 = home::FIRST_ID.0;
 
     /// Runs until a signal stops it. With `copies_once`, returns the last committed offset.
     ///
     /// # Errors
-    /// Why it cannot start, or why it had to stop.
+    /// Why the observer cannot start, or why it had to stop.
     pub fn run(self) -> anyhow::Result<Option<Offset>> {
         shell::run(|shell| self.serve(shell))?
     }
@@ -212,9 +213,11 @@ impl Observer {
             (true, false) => Purpose::State,
         };
         let find = || Leader::find(&self.client.settings, servers, cluster_id, purpose);
-        let leader = match hurries {
-            true => download::in_short_rounds(find).await,
-            false => find().await,
+
+        let leader = if hurries {
+            download::in_short_rounds(find).await
+        } else {
+            find().await
         };
         let leader = leader.context("no leader responded")?;
 
@@ -258,18 +261,19 @@ impl Observer {
         live: &Arc<Live>,
         monitor: &Monitor,
     ) -> anyhow::Result<Running> {
-        let (config, (sender, messages)) = (&self.client.config, channel());
+        let config = &self.client.config;
+        let (sender, messages) = channel();
         let opened = self.open(home, shell, &sender).await?;
-        let (newest, dir) = (
-            opened.recovered.snapshots.last().copied(),
-            live.dir().to_path_buf(),
-        );
+
+        let newest = opened.recovered.snapshots.last().copied();
+        let dir = live.dir().to_path_buf();
         let loaded = shell.thread.run(move || match newest {
             Some(id) => snapshot::load(&dir, id, true),
             None => Ok((Image::empty(), None)),
         });
         let (image, incomplete) = loaded.await.map_err(|_| anyhow!(snapshot::PANIC))??;
         let end = newest.map_or(Offset::ZERO, |id| id.offset);
+
         // Logins to HTTP must not accept users that were deleted after the snapshot.
         let http = self.client.secured.http.as_ref();
         let own_log = http
@@ -280,6 +284,7 @@ impl Observer {
             end,
             own_log,
         };
+
         let parts = parts::build(config, &opened, first, &HashMap::new(), shell.clock, None)?;
         log_start(config.node_id, &opened);
         let settings = Arc::new(parts.settings.clone());
@@ -294,6 +299,7 @@ impl Observer {
             &opened.cluster_id,
             sender.clone(),
         );
+
         let committed = opened.recovered.commit.map_or(Offset::ZERO, |it| it.offset);
         let core = Core::new(
             node,
@@ -303,10 +309,12 @@ impl Observer {
             opened.disk,
             (Arc::clone(&peers), brokers),
         );
-        let report: fn(&str) = match self.copies_once {
+
+        let report: fn(&str) = if self.copies_once {
             // Commands that copy the log do not enable logging.
-            true => |line| stderr::say(&format!("kraftd: {line}")),
-            false => progress::log,
+            |line| stderr::say(&format!("kraftd: {line}"))
+        } else {
+            progress::log
         };
         let readers = monitor.attach(config, &core, settings, peer_settings, report)?;
         let printed = self.start_readers(live, committed, &readers)?;
@@ -355,8 +363,11 @@ impl Observer {
         live: &Live,
         monitor: &Monitor,
     ) -> anyhow::Result<Cause> {
-        let (mut commits, mut checks) = (live.commits(), tokio::time::interval(PAUSE));
-        let (mut is_current, mut stall) = (false, Stall::new(self.client.api_timeout));
+        let mut commits = live.commits();
+        let mut checks = tokio::time::interval(PAUSE);
+        let mut is_current = false;
+        let mut stall = Stall::new(self.client.api_timeout);
+
         let cause = loop {
             if !is_current && live.published().is_current {
                 is_current = true;
@@ -375,6 +386,7 @@ impl Observer {
                     break Ok(Cause::Copied);
                 }
             }
+
             let printed = async { Some(node.printed.as_mut()?.await) };
             tokio::select! {
                 () = shell.signals.stop.received() => break Ok(Cause::Stopped),
@@ -403,6 +415,7 @@ impl Observer {
                 }
             }
         };
+
         drop(node.readers);
         if !node.ended.is_terminated() {
             let _ = shell::stop(&node.sender, node.ended).await;

@@ -17,7 +17,8 @@ use crate::observer::source::rehearsal::{self, silently};
 
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Runs until the sender of `stop` is dropped. Must be called inside a tokio runtime.
+/// Starts the thread of the rehearsal, which runs until the sender of `stop` is dropped. Must be
+/// called inside a tokio runtime.
 pub(super) fn spawn(
     live: Arc<Live>,
     settings: Settings,

@@ -1,4 +1,5 @@
-//! Starts the meter of an observer, with the login and at the listener that the user has chosen.
+//! Starts the meter of an observer, with the credentials and at the listener that the user has
+//! chosen.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,12 +22,13 @@ use crate::runtime::meter::Duty;
 const PAUSE: Duration = Duration::from_secs(1);
 const LOGIN_PAUSE: Duration = Duration::from_secs(60);
 
-/// The login and the brokers of `--bootstrap-server`, which serve unless keys name others.
+/// The client and the brokers of `--bootstrap-server`. The meter uses them unless configs name
+/// others.
 #[derive(Debug)]
 pub struct Entrance {
     pub client: Client,
     pub addresses: BTreeMap<NodeId, HostPort>,
-    /// The highest value of the brokers at the start.
+    /// The highest `min.insync.replicas` that the brokers reported at the start.
     pub min_isr: Option<usize>,
     /// No broker has answered yet, and only a broker can name the controllers.
     pub is_awaited: bool,
@@ -34,7 +36,7 @@ pub struct Entrance {
     pub why_hidden: Option<Failure>,
 }
 
-/// Only HTTP shows the measurements.
+/// Whether this observer measures the brokers. Only HTTP shows the measurements.
 pub(super) fn measures(own: &Client) -> bool {
     let action = own
         .config
@@ -44,12 +46,13 @@ pub(super) fn measures(own: &Client) -> bool {
     own.secured.http.is_some() && SickBrokerAction::of(action) != SickBrokerAction::Off
 }
 
-/// The task ends with the process.
+/// Starts the meter, if the observer measures. Its task ends with the process.
 pub(super) fn spawn(own: &Client, given: Option<Entrance>, live: &Arc<Live>) {
     let value = |key| own.config.originals.get(key).map(|it| it.0.trim());
     if !measures(own) {
         return;
     }
+
     let file = value(BROKER_CLIENT_CONFIG);
     let (client, mut findings) = file.map(broker_client).unwrap_or_default();
     own.config.provided.hide(&mut findings);
@@ -58,40 +61,48 @@ pub(super) fn spawn(own: &Client, given: Option<Entrance>, live: &Arc<Live>) {
     if file.is_some() && client.is_none() {
         return tracing::warn!("Sick brokers may go unnoticed: {BROKER_CLIENT_CONFIG} is invalid");
     }
+
     let listener = value(BROKER_CLIENT_LISTENER).map(str::to_owned);
     let live = Arc::clone(live);
-    match given.filter(|_| listener.is_none()) {
-        Some(entrance) => tokio::spawn(async move {
+    if let Some(entrance) = given
+        && listener.is_none()
+    {
+        tokio::spawn(async move {
             let listener = entrance.listener(&live).await;
             run(Some(entrance.client), Some(listener), true, live).await;
-        }),
-        None => tokio::spawn(run(client, listener, false, live)),
-    };
+        });
+    } else {
+        tokio::spawn(run(client, listener, false, live));
+    }
 }
 
 impl Entrance {
-    /// Waits until the metadata has a listener with the protocol of the login. One with a known
-    /// address comes first: the brokers may have been down at the start, and listed none.
+    /// Waits until the metadata has a listener with the security protocol of the client. One with a
+    /// known address comes first: the brokers may have been down at the start, and listed none.
     async fn listener(&self, live: &Live) -> String {
         let is_known = |endpoint: &Endpoint| {
             let mut known = self.addresses.values().chain(&self.client.servers);
             known.any(|address| (&address.host, address.port) == (&endpoint.host, endpoint.port))
         };
+
         loop {
             let published = live.published();
-            let brokers = published
-                .image
-                .brokers()
-                .values()
-                .filter(|_| published.is_current);
-            let best = brokers
-                .flat_map(|broker| &broker.endpoints)
-                .filter(|endpoint| {
-                    endpoint.security_protocol == self.client.settings.protocol().id()
-                })
-                .min_by_key(|endpoint| !is_known(endpoint))
-                .map(|endpoint| endpoint.name.clone());
+            let best = if published.is_current {
+                published
+                    .image
+                    .brokers()
+                    .values()
+                    .flat_map(|broker| &broker.endpoints)
+                    .filter(|endpoint| {
+                        endpoint.security_protocol == self.client.settings.protocol().id()
+                    })
+                    .min_by_key(|endpoint| !is_known(endpoint))
+                    .map(|endpoint| endpoint.name.clone())
+            } else {
+                None
+            };
             drop(published);
+
             match best {
                 Some(name) => return name,
                 None => sleep(PAUSE).await,

@@ -74,7 +74,8 @@ impl Publisher {
     /// Runs until `stop` closes, or returns the offset of a conflict.
     fn run(mut self, stop: &Receiver<()>) -> Option<Offset> {
         loop {
-            let (end, now) = (self.mirror.end(), self.clock.now());
+            let end = self.mirror.end();
+            let now = self.clock.now();
             let polled = self.mirror.poll(now);
             let pause = match polled {
                 Ok(Progress::Conflict(offset)) => return Some(offset),
@@ -83,12 +84,14 @@ impl Publisher {
                 Ok(Progress::None) => POLL,
                 Err(_) => PAUSE,
             };
+
             if self.mirror.end() > end && self.status.is_current {
                 self.grown_at = Some(now.instant);
             }
             if pause == POLL && !std::mem::replace(&mut self.status.is_current, true) {
                 tracing::info!("Caught up with the source at offset {}", end.prev());
             }
+
             self.publish(now, polled.err().map(|it| it.text));
             if stop.recv_timeout(pause) != Err(RecvTimeoutError::Timeout) {
                 return None;
@@ -97,7 +100,8 @@ impl Publisher {
     }
 
     fn publish(&mut self, now: Now, error: Option<String>) {
-        let (status, old) = (&mut self.status, self.live.published());
+        let status = &mut self.status;
+        let old = self.live.published();
         let new = Arc::new(Published {
             role: status.role.clone(),
             is_current: status.is_current,
@@ -106,6 +110,7 @@ impl Publisher {
         if (old.end, old.log_start, old.is_current) != (new.end, new.log_start, new.is_current) {
             self.live.publish(Arc::clone(&new));
         }
+
         let known = status.source.take().and_then(|it| it.error);
         if let Some(why) = error.as_ref().filter(|it| Some(*it) != known.as_ref()) {
             tracing::warn!("{why}; trying again");
@@ -115,6 +120,7 @@ impl Publisher {
             newest: new.last_timestamp,
             error,
         });
+
         (status.at, status.uptime_ms) = (now.wall, now.instant.0);
         (status.log_start, status.log_end) = (new.log_start, new.end);
         status.log_end_epoch = new.last_epoch;
@@ -159,12 +165,15 @@ impl Observer {
     }
 
     pub(super) async fn mirror(&self, path: &Path, mut shell: Shell) -> anyhow::Result<()> {
-        let (config, monitor) = (&self.client.config, Monitor::start(&self.client.secured)?);
+        let config = &self.client.config;
+        let monitor = Monitor::start(&self.client.secured)?;
         let source = tokio::select! {
             () = shell.signals.stop.received() => return Ok(()),
             found = self.await_source(path, &monitor) => found?,
         };
-        let (own, cluster_id) = (source.root().to_path_buf(), source.cluster_id().to_owned());
+
+        let own = source.root().to_path_buf();
+        let cluster_id = source.cluster_id().to_owned();
         let foreign = [&self.client.foreign_dirs[..], &[own]].concat();
         let home = Home::check(&self.dir, &foreign)?;
         let known = home.identity()?;
@@ -175,7 +184,9 @@ impl Observer {
         let node_id = known.and_then(|it| it.node_id);
         let node_id = node_id.unwrap_or_else(home::new_node_id);
         let settings = Arc::new(parts::settings(config, &cluster_id));
-        let (version, shown) = (crate::version::VERSION, path.display());
+
+        let version = crate::version::VERSION;
+        let shown = path.display();
         tracing::info!("kraftd {version} observes cluster.id={cluster_id} in {shown}");
         let started = shell.clock.now().wall;
         let status = Status {
@@ -187,15 +198,18 @@ impl Observer {
             role: RoleName::Observer,
             ..Status::default()
         };
+
         let mut until = Some(Mirror::ALL);
         while let Some(end) = until {
             home.prepare(&status.cluster_id, node_id, &[])?;
             let _lock = DirLock::acquire(&self.dir)?;
             let dir = self.dir.join(PARTITION_DIR);
             let live = Live::new(Arc::clone(&self.client.secured.published), dir.clone());
-            let (source, retention) = (source.clone(), parts::retention(config));
+            let source = source.clone();
+            let retention = parts::retention(config);
             let open = move || Mirror::open(source, &dir, end, retention);
             let opened = shell.thread.run(open).await.map_err(|_| anyhow!(PANIC))?;
+
             let mut publisher = Publisher {
                 mirror: opened?,
                 live: Arc::new(live),
@@ -205,6 +219,7 @@ impl Observer {
             };
             publisher.live.publish(Arc::new(Published::nothing()));
             publisher.publish(shell.clock.now(), None);
+
             let readers = monitor.serve(&publisher.live, Arc::clone(&settings), |_| ())?;
             let is_first = end == Mirror::ALL;
             until = self
@@ -222,13 +237,18 @@ impl Observer {
         mut checks_start: bool,
         shell: &mut Shell,
     ) -> anyhow::Result<Option<Offset>> {
-        let (live, (running, stop)) = (Arc::clone(&publisher.live), channel());
+        let live = Arc::clone(&publisher.live);
+        let (running, stop) = channel();
         let mut printed = self.start_readers(&live, publisher.mirror.end(), &readers)?;
         let mut commits = live.commits();
         let mut ended = shell.thread.run(move || publisher.run(&stop));
+
         let conflict = loop {
             let is_current = live.published().is_current;
-            if let Some(follow) = self.follow.as_ref().filter(|_| checks_start && is_current) {
+            if let Some(follow) = &self.follow
+                && checks_start
+                && is_current
+            {
                 checks_start = false;
                 follow.check_start(live.published().end)?;
             }
@@ -241,12 +261,14 @@ impl Observer {
             }
         };
         drop((running, readers));
+
         let Some(offset) = conflict.filter(|it| *it != Mirror::ALL) else {
             if conflict.is_some() {
                 tracing::warn!("{} was deleted; copying the log again", self.dir.display());
             }
             return super::await_lines(printed).await.map(|()| conflict);
         };
+
         tracing::warn!("The metadata log of --source was rewritten from offset {offset} on");
         let Some((follow, printed)) = self.follow.clone().zip(printed) else {
             return Ok(conflict);

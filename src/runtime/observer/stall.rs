@@ -9,7 +9,7 @@ use kraftd_shell::server::PeerStatus;
 
 /// How long an observer may get nothing, unless `default.api.timeout.ms` is set.
 const LIMIT: Duration = Duration::from_secs(10);
-/// The replay of a fetched log shows no progress, so it may take so many limits.
+/// The replay of a fetched log shows no progress, so it may take this multiple of the limit.
 const REPLAY_LIMITS: u64 = 6;
 
 /// Watches an observer until it has caught up.
@@ -17,7 +17,8 @@ pub(super) struct Stall {
     limit_ms: u64,
     /// The end of the committed log and the download at their last change, and the uptime then.
     progress: Option<((Offset, Option<DownloadProgress>), u64)>,
-    /// The longest part of a response since then. Only a longer part is progress.
+    /// The most bytes of an incomplete response since the last progress. Only more bytes count as
+    /// progress.
     partial_bytes: usize,
 }
 
@@ -30,8 +31,8 @@ impl Stall {
         }
     }
 
-    /// A sentence each time that the limit passes without progress. A leader that responds only at
-    /// a bootstrap address does not count: its snapshot comes from its advertised one.
+    /// Returns a message each time that the limit passes without progress. A leader that responds
+    /// only at a bootstrap address does not count: its snapshot comes from its advertised one.
     pub(super) fn check(&mut self, status: &Status, peers: &[PeerStatus]) -> Option<String> {
         let committed = status.high_watermark.filter(|it| *it > Offset::ZERO);
         let progress = (
@@ -46,25 +47,34 @@ impl Stall {
         if partial_bytes > self.partial_bytes {
             (self.partial_bytes, self.progress) = (partial_bytes, None);
         }
+
         // The core thread publishes the first status.
         let is_busy = status.role == RoleName::Unreported
             || status.download == Some(DownloadProgress::Loading);
         let since = self.progress.filter(|it| it.0 == progress && !is_busy);
         let since = since.map_or(status.uptime_ms, |it| it.1);
-        self.progress = Some((progress, since)).filter(|_| !is_busy);
+        self.progress = (!is_busy).then_some((progress, since));
+
         let failed = peers.iter().filter(|it| it.connected.is_none());
         let failed = failed.filter(|it| matches!(it.name, PeerName::Node(_)));
         let failed = Vec::from_iter(failed.filter_map(|it| {
-            let (name, host, port) = (it.name, &it.host, it.port);
+            let name = it.name;
+            let host = &it.host;
+            let port = it.port;
             Some(format!("{name} at {host}:{port}: {}", it.error.as_ref()?))
         }));
         let ms = status.uptime_ms.saturating_sub(since);
-        let leader = status.leader.filter(|_| failed.is_empty());
+        let leader = if failed.is_empty() {
+            status.leader
+        } else {
+            None
+        };
         let may_replay = leader.is_some() && committed.is_some_and(|it| it <= status.log_end);
         let limits = if may_replay { REPLAY_LIMITS } else { 1 };
         if ms < self.limit_ms.saturating_mul(limits) {
             return None;
         }
+
         self.progress = None;
         if let Some(id) = leader {
             return Some(format!(
@@ -73,17 +83,18 @@ impl Stall {
                 ms / 1_000
             ));
         }
+
         let start = format!("No leader sent the metadata log for {} s", ms / 1_000);
-        Some(match failed.is_empty() {
-            true => format!(
+        if failed.is_empty() {
+            return Some(format!(
                 "{start}: check the quorum with `kraftd quorum`, and that this principal has \
                  CLUSTER_ACTION on the cluster"
-            ),
-            false => format!(
-                "{start}. Cannot reach {}. If you use port forwarding, also forward the leader's \
-                 port and add it to --bootstrap-controller; `kraftd quorum` names the leader",
-                failed.join("; ")
-            ),
-        })
+            ));
+        }
+        Some(format!(
+            "{start}. Cannot reach {}. If you use port forwarding, also forward the leader's \
+             port and add it to --bootstrap-controller; `kraftd quorum` names the leader",
+            failed.join("; ")
+        ))
     }
 }
