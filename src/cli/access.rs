@@ -17,7 +17,7 @@ use super::report;
 use super::terminal::Text;
 use crate::observer::source::observation::{Doubt, Observation};
 
-/// The lines after the first that are shown without `--all`, besides those of assumptions.
+/// How many lines after the first are shown without `--all`, besides those of assumptions.
 const LINES_SHOWN: usize = 20;
 
 pub(super) const JSON: &str = "\

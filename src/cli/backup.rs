@@ -23,7 +23,8 @@ use super::verified;
 use super::{path, report};
 use crate::observer::source::origin::Origin;
 
-/// No controller has this id, so an unpacked backup cannot start as a voter that forgot its vote.
+/// The node id in a backup. No controller has it, so an unpacked backup cannot start as a voter
+/// that forgot its vote.
 const NODE_ID: NodeId = NodeId(i32::MAX);
 
 /// Arguments of `backup`.
@@ -90,7 +91,7 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
     Ok(report::print(|out| writeln!(out, "{line}")))
 }
 
-/// Rejects the arguments before any work.
+/// Rejects invalid arguments before any work.
 fn check(source: Option<&PathBuf>, file: &Path) -> anyhow::Result<()> {
     source.map(path::named).transpose().context("SOURCE")?;
 
@@ -108,7 +109,7 @@ fn check(source: Option<&PathBuf>, file: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Like [`write`], to stdout. No byte leaves before the whole backup is verified.
+/// Like [`write`], but to stdout. No byte leaves before the whole backup is verified.
 fn stream(origin: Origin, cluster_id: Option<&str>) -> anyhow::Result<(String, Past)> {
     let dir = archive::temporary_dir()?;
     let file = dir.path().join("backup");
@@ -129,7 +130,7 @@ fn stream(origin: Origin, cluster_id: Option<&str>) -> anyhow::Result<(String, P
     Ok(written)
 }
 
-/// Returns the cluster id and the metadata in the file.
+/// Writes the backup to `file`. Returns the cluster id and the metadata in the file.
 fn write(origin: &Origin, cluster_id: Option<&str>, file: &Path) -> anyhow::Result<(String, Past)> {
     let past = origin.load(None, &mut phase("Reading"))?;
     past.notes.iter().for_each(|note| report::note(note));

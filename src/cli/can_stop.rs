@@ -100,7 +100,8 @@ fn unknown(is_final: bool, lines: Vec<String>) -> Answer {
     answer
 }
 
-/// A login that cannot even learn the cluster id is a mistake in the command, unless brokers help.
+/// Observes the cluster. A principal that cannot even learn the cluster id is a mistake in the
+/// command, unless brokers help.
 fn observe(collector: &mut Collector<'_>) -> Result<Observation, Failure> {
     let seen = collector.observe()?;
     let source = &seen.cluster.source;
@@ -112,7 +113,8 @@ fn observe(collector: &mut Collector<'_>) -> Result<Observation, Failure> {
 
 /// The answer if the observation allows no forecast.
 fn without_forecast(seen: &Observation) -> Option<Answer> {
-    let (facts, source) = (&seen.cluster, &seen.cluster.source);
+    let facts = &seen.cluster;
+    let source = &facts.source;
     let denied = || denial(facts).map(|found| format!("{} {}", found.text, found.advice));
     let of_quorum = lacks_leader(facts).then(|| {
         let texts = findings_of_quorum(facts)
@@ -122,11 +124,16 @@ fn without_forecast(seen: &Observation) -> Option<Answer> {
             texts.chain(["Only the active controller serves the metadata log.".to_owned()]),
         )
     });
+
     match &source.kind {
         SourceKind::Log | SourceKind::Files { .. } => Some(unknown(true, vec![denied()?])),
         SourceKind::Brokers(view) => {
             let lack = view.why_old()?;
-            let lines = of_quorum.filter(|_| !view.is_quorum_hidden());
+            let lines = if view.is_quorum_hidden() {
+                None
+            } else {
+                of_quorum
+            };
             let of_view = || vec![lack.text, lack.advice.to_owned()];
             Some(unknown(lack.is_final, lines.unwrap_or_else(of_view)))
         }
@@ -227,16 +234,16 @@ fn print_answer(args: &CanStopArgs, mut collector: Collector<'_>) -> anyhow::Res
         has_waited = true;
     };
 
-    let text = match args.json {
-        true => answer.json().line(),
-        false => {
-            let (mut out, title) = (Text::for_stdout(), format!("{}.", answer.reply.title()));
-            let severity =
-                [Severity::Healthy, Severity::Critical, Severity::Unknown][answer.reply as usize];
-            out.titled(severity, &title, &answer.lines[0]);
-            answer.lines[1..].iter().for_each(|line| out.prose(2, line));
-            out.out.into()
-        }
+    let text = if args.json {
+        answer.json().line()
+    } else {
+        let mut out = Text::for_stdout();
+        let title = format!("{}.", answer.reply.title());
+        let severity =
+            [Severity::Healthy, Severity::Critical, Severity::Unknown][answer.reply as usize];
+        out.titled(severity, &title, &answer.lines[0]);
+        answer.lines[1..].iter().for_each(|line| out.prose(2, line));
+        out.out.into()
     };
     let code = [0, 2, 3][answer.reply as usize];
     Ok(report::print_found(ExitCode::from(code), &text))
@@ -252,15 +259,18 @@ fn print_waves(args: &CanStopArgs, mut collector: Collector<'_>) -> anyhow::Resu
     if let Some(sentence) = doubt {
         return Err(FailureKind::Unreachable.with(sentence).into());
     }
+
     let max = args.max.map_or(usize::MAX, usize::from);
     let waves = waves(seen.image(), &seen.cluster.quorum, max);
-    let text = match args.json {
-        true => format!("{}\n", json!({"waves": waves})),
-        false => waves
+    let text = if args.json {
+        format!("{}\n", json!({"waves": waves}))
+    } else {
+        waves
             .iter()
-            .map(|it| list(it).replace(' ', "") + "\n")
-            .collect(),
+            .map(|wave| list(wave).replace(' ', "") + "\n")
+            .collect()
     };
+
     report::note(
         "each line lists nodes that can restart together; before each wave, run `kraftd can-stop \
          --wait --node IDS`",

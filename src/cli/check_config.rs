@@ -11,9 +11,9 @@ use serde_json::json;
 use super::configuration;
 use crate::observer::http::RuleFile;
 
-/// No errors, and no warnings with `--strict`.
+/// The exit code if there are no errors, and no warnings with `--strict`.
 pub const FINE: u8 = 0;
-/// kraftd would not start with the file, or there are warnings with `--strict`.
+/// The exit code if kraftd would not start with the file, or there are warnings with `--strict`.
 pub const FOUND: u8 = 2;
 
 /// Checks the file at `path` with `overrides`, like a start, and prints the findings, errors first,

@@ -16,7 +16,7 @@ pub(super) fn load(path: &Path, overrides: &[String]) -> Result<(Loaded, Logins)
     load_with(path, &Override::of_arguments(overrides))
 }
 
-/// As [`load`], with overrides of any origin.
+/// Like [`load`], but with overrides of any origin.
 pub(super) fn load_with(
     path: &Path,
     overrides: &[Override],

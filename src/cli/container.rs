@@ -16,7 +16,7 @@ use super::storage_tool::{FormatArgs, format_silently};
 use super::usage::StartArgs;
 use super::{configuration, start};
 
-/// Where that image looks for a file.
+/// Where the apache/kafka image looks for a mounted `server.properties`.
 const MOUNTED_FILE: &str = "/mnt/shared/config/server.properties";
 const FORMAT_OPTIONS: &str = "KRAFTD_FORMAT_OPTIONS";
 const BITNAMI: &str = "KAFKA_CFG_* are variables of Bitnami's image: keep that image and set \
@@ -106,7 +106,7 @@ fn prepare(config: &Config, file: &Path, overrides: &[String]) -> anyhow::Result
     }
 }
 
-/// The folder of a new file system.
+/// Whether the entry is `lost+found`, the folder of a new file system.
 fn is_lost_and_found(entry: std::io::Result<std::fs::DirEntry>) -> bool {
     entry.is_ok_and(|it| it.file_name() == "lost+found")
 }
@@ -120,14 +120,13 @@ fn format(file: &Path, overrides: &[String]) -> anyhow::Result<()> {
         "CLUSTER_ID is not set (it has no prefix KAFKA_): give all nodes the same id, from \
          `kraftd random-uuid`",
     )?;
-    let (id, file) = (
-        format!("--cluster-id={id}"),
-        format!("--config={}", file.display()),
-    );
+    let id = format!("--cluster-id={id}");
+    let file = format!("--config={}", file.display());
     let options = variable(FORMAT_OPTIONS).unwrap_or_default();
     let words = ["--ignore-formatted", &id, &file]
         .into_iter()
         .chain(options.split_whitespace());
+
     // The full error could quote a password.
     let parsed = Format::try_parse_from(words).map_err(|error| {
         anyhow!(
@@ -135,6 +134,7 @@ fn format(file: &Path, overrides: &[String]) -> anyhow::Result<()> {
             error.kind()
         )
     })?;
+
     format_silently(&parsed.args, overrides).map_err(|error| {
         anyhow!("{error:#} (the options for formatting come from CLUSTER_ID and {FORMAT_OPTIONS})")
     })
@@ -146,7 +146,7 @@ struct Variable {
     value: String,
 }
 
-/// The variables by the keys that they set.
+/// The environment variables, by the property that each one sets.
 fn variables() -> BTreeMap<String, Variable> {
     let all = env::vars_os().filter_map(|(name, value)| {
         let name = name.into_string().ok()?;
@@ -163,7 +163,7 @@ pub(super) fn settings() -> BTreeMap<String, String> {
     all.map(|(key, variable)| (key, variable.value)).collect()
 }
 
-/// The key of a variable; `None` for others, and for those that configure the JVM.
+/// The property that an environment variable sets; `None` if it sets none, or configures the JVM.
 fn key(variable: &str) -> Option<String> {
     let name = variable.strip_prefix("KAFKA_")?;
     let is_for_java = name == "VERSION"

@@ -8,7 +8,7 @@ use anstream::adapter::strip_str;
 use console::{Term, measure_text_width};
 use kraftd_core::types::OneLine;
 
-/// Text in a narrower column is hard to read.
+/// The minimum width of a column of prose. Text in a narrower one is hard to read.
 pub(super) const COLUMN_MIN: usize = 30;
 /// Two spaces separate the columns of a line.
 const GAP: &str = "  ";
@@ -16,7 +16,7 @@ const GAP: &str = "  ";
 /// The heading in a command's help whose next line is a shell command.
 pub(super) const EXAMPLE: &str = "Example:";
 
-/// `None` if the stream is not a terminal.
+/// The width of the terminal; `None` if the stream is not a terminal.
 pub(super) fn width_of(terminal: &Term) -> Option<usize> {
     terminal.size_checked().map(|(_, columns)| columns.into())
 }
@@ -65,7 +65,8 @@ fn visible_width(text: &str) -> usize {
     strip_str(text).map(measure_text_width).sum()
 }
 
-/// Each word with the spaces after it. A command in backticks counts as one word.
+/// Splits `line` into words, each with the spaces after it. A command in backticks counts as one
+/// word.
 fn words(line: &str) -> Vec<&str> {
     let mut words = Vec::new();
     let mut start = 0;

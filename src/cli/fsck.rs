@@ -58,7 +58,8 @@ pub fn fsck(
     })
 }
 
-/// Only notes: a topic that was deleted while its broker was down leaves stray folders too.
+/// Lists stray partition folders. They are only notes: a topic that was deleted while its broker
+/// was down leaves such folders too.
 fn stray_notes(path: &Path) -> anyhow::Result<Vec<Finding>> {
     let found = strays::list(path)?;
     if found.is_empty() {
@@ -73,7 +74,7 @@ fn stray_notes(path: &Path) -> anyhow::Result<Vec<Finding>> {
     Ok(findings.map(|finding| note(path, &finding)).collect())
 }
 
-/// Only a note: the verdict and the exit code are about the files.
+/// Reports a full volume. That is only a note: the verdict and the exit code are about the files.
 fn full_volume_note(path: &Path, volume: Volume) -> Option<Finding> {
     full_volume::finding(volume).map(|finding| note(path, &finding))
 }

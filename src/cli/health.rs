@@ -44,13 +44,14 @@ pub(super) fn run(args: &HealthArgs) -> anyhow::Result<ExitCode> {
     let check = if args.live { "live" } else { "ready" };
     let body = request(args, check)?;
     let has_passed = body[check] == true;
-    let line = match has_passed {
-        _ if args.json => format!("{body}\n"),
-        true => format!("{check}\n"),
-        false => format!(
-            "not {check}: {}\n",
-            OneLine(body["reason"].as_str().unwrap_or_default())
-        ),
+
+    let line = if args.json {
+        format!("{body}\n")
+    } else if has_passed {
+        format!("{check}\n")
+    } else {
+        let reason = OneLine(body["reason"].as_str().unwrap_or_default());
+        format!("not {check}: {reason}\n")
     };
     Ok(report::print_found(
         ExitCode::from(u8::from(!has_passed)),
@@ -116,7 +117,7 @@ fn examine(address: &HostPort, tls: Option<&Tls>) -> Option<Port> {
     port
 }
 
-/// What the port is, if that explains the failure, and the right address.
+/// What kind of port has responded, if that explains the failure, and the right address.
 fn mismatch(port: &Port, is_https: bool) -> Option<(&'static str, &'static str)> {
     const HTTP: &str = "the kraftd.http.listener of a controller or observer";
     Some(match (&port.service, port.has_tls, is_https) {

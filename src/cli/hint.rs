@@ -106,7 +106,8 @@ pub(super) fn unknown_command(word: &str, all: &clap::Command) -> Option<String>
     })
 }
 
-/// What does the job that an operator means by `word`, such as `topics` or `kafka-topics.sh`.
+/// The tool or command for the job that an operator means by `word`, such as `topics` or
+/// `kafka-topics.sh`.
 pub(super) fn alternative(word: &str) -> Option<&'static str> {
     let name = match word.strip_prefix("kafka-") {
         Some(tool) => tool.strip_suffix(".sh").unwrap_or(tool),

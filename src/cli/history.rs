@@ -26,14 +26,15 @@ use crate::observer::source::events::{self, History, Span};
 use crate::observer::source::origin::Origin;
 use crate::runtime::Client;
 
-/// For `kraftd help json`.
+/// The keys of `--json`, for `kraftd help json`.
 pub(super) const JSON: &str = "\
 kraftd history --json: the lines of observe --follow. If the log has audit records, both add
   principal, address     of the client that requested the change
   request                the name of the API, such as DeleteTopics
 ";
 
-/// `--undo` keeps its changes in memory, because it prints the newest first.
+/// The maximum number of changes for `--undo`, which keeps them in memory because it prints the
+/// newest first.
 const UNDO_MAX: usize = 100_000;
 
 /// Arguments of `history`.
@@ -109,7 +110,7 @@ pub(super) fn run(args: &HistoryArgs) -> anyhow::Result<ExitCode> {
     Ok(past::exit_code(printed, &[&end]))
 }
 
-/// Empty without `--bootstrap-server`.
+/// The config defaults that the brokers report; empty without `--bootstrap-server`.
 fn reported_defaults(remote: &Remote) -> anyhow::Result<ReportedDefaults> {
     let Some(brokers) = remote.brokers()? else {
         return Ok(ReportedDefaults::default());
@@ -118,7 +119,8 @@ fn reported_defaults(remote: &Remote) -> anyhow::Result<ReportedDefaults> {
     Ok(network::with_client(remote.broker_client()?, None, query)?)
 }
 
-/// The outer error is one of stdout, the inner one of the source.
+/// The result of printing the history. The outer error is one of stdout, the inner one of the
+/// source.
 type Outcome = io::Result<anyhow::Result<History>>;
 
 struct Report<'a> {
@@ -137,7 +139,8 @@ impl Report<'_> {
             end: self.origin.committed(),
             topic: self.args.topic.as_deref(),
         };
-        let (mut progress, mut written) = (Progress::bar_only("Reading"), Ok(()));
+        let mut progress = Progress::bar_only("Reading");
+        let mut written = Ok(());
         let mut sink = |events| {
             written = take(events);
             match written {
@@ -146,23 +149,24 @@ impl Report<'_> {
             }
         };
         let mut progress = |total, done| progress.at(total, done);
+
         let history = self
             .origin
             .read(|files| Ok(events::read(files, span, &mut sink, &mut progress)?));
         written.map(|()| history)
     }
 
-    /// Where the history starts.
+    /// The sentence that says where the history starts.
     fn start(&self, history: &History) -> String {
         let Some(start) = history.start else {
             return "The log has no records.".to_owned();
         };
+
         let sentence = start.sentence(self.now);
-        match self.args.since.is_some_and(|it| start.follows(it)) {
-            true => {
-                format!("{sentence} That is later than --since, so earlier changes are unknown.")
-            }
-            false => sentence,
+        if self.args.since.is_some_and(|since| start.follows(since)) {
+            format!("{sentence} That is later than --since, so earlier changes are unknown.")
+        } else {
+            sentence
         }
     }
 
@@ -175,27 +179,29 @@ impl Report<'_> {
     }
 
     fn lines(&self, out: &mut dyn Write) -> Outcome {
-        let (mut causes, mut is_empty) = (Causes::new(&self.filter), true);
+        let mut causes = Causes::new(&self.filter);
+        let mut is_empty = true;
         let mut lacks_requester = false;
         let mut print = |line: &Line| {
             is_empty = false;
             lacks_requester |= line.lacks_requester;
-            let (time, offset) = (clock(line.time, self.now), number(line.offset));
+            let time = clock(line.time, self.now);
+            let offset = number(line.offset);
             let text = line.sentence.to_string();
             match line.by.as_deref().map(requester) {
                 Some(by) => writeln!(out, "{time}  {offset:>7}  {text:46}  {by}"),
                 None => writeln!(out, "{time}  {offset:>7}  {text}"),
             }
         };
+
         let history = self.read(|events| causes.push(&events).iter().try_for_each(&mut print))?;
         causes.finish().iter().try_for_each(print)?;
+
         if let Ok(history) = &history {
-            let topic = self
-                .args
-                .topic
-                .as_ref()
-                .filter(|_| self.args.until.is_none());
-            if let Some(name) = topic.filter(|it| history.end.image.topic_by_name(it).is_none()) {
+            if let Some(name) = &self.args.topic
+                && self.args.until.is_none()
+                && history.end.image.topic_by_name(name).is_none()
+            {
                 writeln!(out, "There is no topic '{}' now.", quote(name))?;
             }
             if lacks_requester {
@@ -225,16 +231,18 @@ impl Report<'_> {
             }
             failed => return Ok(failed),
         };
+
         let topic = self.args.topic.as_deref();
         let steps = undo::steps(&history.end.image, defaults, topic, listed.iter().rev());
-        match steps.iter().any(|it| !it.remedies.is_empty()) {
-            true => writeln!(
+        if steps.iter().any(|step| !step.remedies.is_empty()) {
+            writeln!(
                 out,
                 "# The newest change is first; commands that can delete messages are last. {}\n\
                  : \"${{BOOTSTRAP:?}}\"",
                 undo::PREFACE
-            )?,
-            false => writeln!(out, "# No listed change can be undone.")?,
+            )?;
+        } else {
+            writeln!(out, "# No listed change can be undone.")?;
         }
         if self.args.source.path().is_some() {
             let end = files_end(
@@ -243,6 +251,7 @@ impl Report<'_> {
             );
             writeln!(out, "# {end}; later changes are unknown.")?;
         }
+
         let mut previous = None;
         for step in steps {
             // A change can have two steps in a row.

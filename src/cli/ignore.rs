@@ -23,7 +23,7 @@ impl IgnoreArgs {
         self.ignore.join(",").parse()
     }
 
-    /// The same rules as a line of a file.
+    /// The rules of `--ignore` as a line of a client config.
     pub(super) fn line(&self) -> Option<String> {
         (!self.ignore.is_empty()).then(|| format!("{KEY}={}", self.ignore.join(",")))
     }

@@ -18,9 +18,10 @@ use super::report;
 use super::start::{self, Platform};
 use super::usage::StartArgs;
 
-/// Names the real JVM where `PATH` has none, or another.
+/// The variable that names the real JVM if `PATH` has none, or has another one.
 const REAL_HOME: &str = "KRAFTD_JAVA_HOME";
-/// Counts the handovers of a process and its ancestors. JVMs start others, but not so many.
+/// The variable that counts how often a process and its ancestors were handed over to the real JVM.
+/// JVMs start others, but only a loop reaches the limit.
 const DEPTH: &str = "KRAFTD_JAVA_DEPTH";
 const DEPTH_MAX: u32 = 8;
 /// The exit code of a shell for a command that it does not find.
@@ -104,7 +105,8 @@ fn check_role(words: &[String]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The line that says what kraftd drops: only names, since values can be passwords.
+/// The log line that lists the JVM options that kraftd drops: only their names, since values can be
+/// passwords.
 fn greeting(options: &Options) -> String {
     let agents = options
         .agents()
@@ -140,8 +142,8 @@ fn hand_over() -> ExitCode {
     ExitCode::from(NOT_FOUND)
 }
 
-/// The JVM, in an environment that does not lead wrapper scripts or other copies of kraftd back to
-/// this program.
+/// The command for the real JVM, in an environment that does not lead wrapper scripts or other
+/// copies of kraftd back to this program.
 fn real_java() -> anyhow::Result<Command> {
     let identity = |it: Metadata| (it.dev(), it.ino());
     let own = env::current_exe().and_then(fs::metadata).map(identity);

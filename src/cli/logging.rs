@@ -24,7 +24,8 @@ use tracing_subscriber::util::SubscriberInitExt;
 use super::usage::LogArgs;
 use crate::runtime::{LogLevels, stderr};
 
-/// Module paths begin with their part, but users know them as `kraftd::raft` or `kraftd::http`.
+/// The prefixes of module paths that logger names omit: users know the modules as `kraftd::raft` or
+/// `kraftd::http`.
 const PARTS: [&str; 3] = ["kraftd_core::", "kraftd_shell::", "kraftd::observer::"];
 
 /// Starts logging for the rest of the process: to stderr, and to a file if `log4j` has one. The
@@ -144,7 +145,8 @@ fn public_target(module_path: &str) -> Cow<'_, str> {
     }
 }
 
-/// `tracing` asks the filter once for each place that logs, and again after a change of levels.
+/// The filter for the levels of `loggers`. `tracing` asks it once for each place that logs, and
+/// again after a change of levels.
 fn filter(loggers: &Loggers) -> FilterFn<impl Fn(&Metadata<'_>) -> bool + use<>> {
     let levels = loggers.targets().map(|(_, level)| level);
     let most_verbose = levels.fold(loggers.root(), Level::max);
@@ -184,15 +186,17 @@ where
             written = written.and_then(|()| write!(text, "{value:?}"));
         });
         written?;
+
         write_time(&mut writer)?;
         let target = public_target(event.metadata().target());
-        let (level, module) = (event.metadata().level(), module(&target));
+        let level = event.metadata().level();
+        let module = module(&target);
         // Escaped, so that names from requests cannot forge a second line.
         writeln!(writer, " {} {} ({module})", level.as_str(), OneLine(&text))
     }
 }
 
-/// The library's JSON, with the public target.
+/// The JSON format of `tracing-subscriber`, with the logger name as the target.
 struct JsonLine;
 
 impl<S, N> FormatEvent<S, N> for JsonLine

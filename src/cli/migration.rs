@@ -12,7 +12,8 @@ use crate::observer::source::origin::Origin;
 
 const KEY: &str = "zookeeper.metadata.migration.enable";
 
-/// `None` if the file asks for no migration, or if the log shows that none is left to do.
+/// The finding that refuses the start; `None` if the config asks for no migration, or if the log
+/// shows that none is left to do.
 pub(super) fn refusal(config: &Config) -> Option<Finding> {
     let value = config.originals.get(KEY)?;
     if !is_true(&value.0) {

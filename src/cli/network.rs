@@ -10,7 +10,7 @@ use crate::runtime::Client;
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) struct Network {
-    /// `None` only while it is dropped.
+    /// The tokio runtime; `None` only while this value is dropped.
     runtime: Option<Runtime>,
 }
 
@@ -25,13 +25,15 @@ impl Network {
         })
     }
 
-    /// Sets the timeout of the client, and prepares its login.
+    /// Sets the timeout of the client, and prepares its credentials.
     pub(super) fn start(
         &self,
         client: &mut Client,
         timeout: Option<Duration>,
     ) -> Result<(), Failure> {
-        let of_file = Some(client.settings.request_timeout).filter(|_| client.has_timeout);
+        let of_file = client
+            .has_timeout
+            .then_some(client.settings.request_timeout);
         client.settings.request_timeout = timeout.or(of_file).unwrap_or(TIMEOUT);
         self.block_on(client.start())
     }

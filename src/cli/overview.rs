@@ -6,7 +6,7 @@ use clap::Command;
 
 use super::fit::EXAMPLE;
 
-/// Headings, and below each its commands as examples.
+/// The headings of the groups, each followed by an example of each of its commands.
 const GROUPS: &str = "\
 Diagnose:
 status --bootstrap-controller ctl-1:9093

@@ -6,8 +6,9 @@ pub(super) use crate::observer::source::past::{At, Past, parse_at};
 
 /// The exit code of a command that printed images.
 pub(super) fn exit_code(printed: ExitCode, shown: &[&Past]) -> ExitCode {
-    match shown.iter().any(|past| past.lacks_records) {
-        true => ExitCode::FAILURE,
-        false => printed,
+    if shown.iter().any(|past| past.lacks_records) {
+        ExitCode::FAILURE
+    } else {
+        printed
     }
 }

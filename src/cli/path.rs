@@ -28,7 +28,8 @@ pub(super) fn parser() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().try_map(named)
 }
 
-/// `None` unless `path` is a node's log directory, or the metadata partition in one.
+/// The volume that contains `path`; `None` unless `path` is a node's log directory, or the metadata
+/// partition in one.
 pub(super) fn volume_of_log_directory(path: &Path) -> Option<Volume> {
     let root = Location::of(path).root?;
     crate::runtime::volume(&root)

@@ -23,7 +23,7 @@ use super::{network, path, report};
 use crate::observer::source::observation::{Doubt, Observation};
 use crate::runtime::Client;
 
-/// The partitions in a file of `--batches`. One request may cause at most 10,000 records.
+/// The number of partitions in a file of `--batches`. One request may cause at most 10,000 records.
 const BATCH: usize = 1_000;
 
 const GOALS: [&str; 3] = ["drain", "balance", "replication_factor"];
@@ -66,7 +66,7 @@ fn parse_pattern(text: &str) -> Result<Regex, regex::Error> {
     Regex::new(&format!("^(?:{text})$"))
 }
 
-/// What the source cannot show. Refuses a source on which no plan can stand.
+/// Warnings about what the source cannot show. Refuses a source that is no basis for a plan.
 fn warnings(seen: &Observation) -> anyhow::Result<Vec<String>> {
     let source = &seen.cluster.source;
     if seen.doubts().contains(&Doubt::LacksRecords) {
@@ -93,7 +93,7 @@ fn warnings(seen: &Observation) -> anyhow::Result<Vec<String>> {
     Ok(warnings)
 }
 
-/// Also returns a warning if a broker does not tell.
+/// Queries the disk space of the brokers. Also returns a warning if a broker does not report it.
 fn space(remote: &Remote, seen: &Observation) -> anyhow::Result<(Space, Option<String>)> {
     let Some(brokers) = remote.brokers()? else {
         return Ok(Default::default());
@@ -149,7 +149,8 @@ pub(super) fn run(args: &PlanArgs) -> anyhow::Result<ExitCode> {
     publish(args, &plan, space.is_known())
 }
 
-/// The files come first: a plan without its rollback must not be executed.
+/// Writes the files and prints the plan. The files come first: a plan without its rollback must not
+/// be executed.
 fn publish(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> anyhow::Result<ExitCode> {
     let failed = |path: &Path| format!("cannot create {}", path.display());
     let save = |path: &Path, moves: &[Move<'_>], is_inverse| {
@@ -212,24 +213,27 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> String {
         .iter()
         .map(|load| load.bytes)
         .fold(0, i64::saturating_add);
-    let size = match has_sizes {
-        true => format!("The data to copy is {}.", bytes(total)),
-        false => {
-            "The plan counts replicas, not bytes: pass --bootstrap-server to include sizes and \
-             free disk space."
-                .to_owned()
-        }
+
+    let size = if has_sizes {
+        format!("The data to copy is {}.", bytes(total))
+    } else {
+        "The plan counts replicas, not bytes: pass --bootstrap-server to include sizes and \
+         free disk space."
+            .to_owned()
     };
-    let mut lines = vec![match plan.moves.is_empty() {
-        true => "The plan is empty.".to_owned(),
-        false => format!(
+    let headline = if plan.moves.is_empty() {
+        "The plan is empty.".to_owned()
+    } else {
+        format!(
             "The plan copies {} (the minimum for the distribution below is {}). For {}, it only \
              changes the replica order. {size}",
             count(copies, "replica"),
             number(plan.lower_bound()),
             count(reorders.len(), "partition")
-        ),
-    }];
+        )
+    };
+
+    let mut lines = vec![headline];
     if !shrinks.is_empty() {
         lines.push(format!(
             "The plan deletes replicas of {}.",
@@ -242,6 +246,7 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> String {
     }
     let mut out = Text::for_stderr();
     lines.iter().for_each(|line| out.prose(0, line));
+
     let change = |[old, new]: [usize; 2]| format!("{} -> {}", number(old), number(new));
     let row = |a: &str, b: &str, c: &str| format!("{a:>8}  {b:>18}  {c:>18}");
     let last = |text: &str| {
@@ -252,9 +257,10 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool) -> String {
         }
     };
     out.row(&(row("BROKER", "REPLICAS", "PREFERRED LEADERS") + &last("RECEIVES")));
-    for it in &plan.loads {
-        let (replicas, leaders) = (change(it.replicas), change(it.leaders));
-        out.row(&(row(&it.broker.to_string(), &replicas, &leaders) + &last(&bytes(it.bytes))));
+    for load in &plan.loads {
+        let replicas = change(load.replicas);
+        let leaders = change(load.leaders);
+        out.row(&(row(&load.broker.to_string(), &replicas, &leaders) + &last(&bytes(load.bytes))));
     }
     out.out.pop();
     out.out

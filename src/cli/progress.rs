@@ -14,19 +14,21 @@ use crate::runtime::clock::Clock;
 /// The bar appears after this time.
 const BAR_DELAY: Duration = Duration::from_secs(1);
 
-/// Times count from the first phase, because many short phases are long work, too.
+/// The clock of all phases. Times count from the first phase, because many short phases are long
+/// work, too.
 static START: LazyLock<Clock> = LazyLock::new(Clock::start);
 
 thread_local! {
     static NEXT_LINE: Cell<Duration> = const { Cell::new(PROGRESS_PERIOD) };
 }
 
-/// The time until now was no work, so no line is due for it.
+/// Declares that the time so far was no work, so that no progress line is due for it.
 pub(super) fn restart() {
     NEXT_LINE.set(Duration::from_micros(START.microseconds()) + PROGRESS_PERIOD);
 }
 
-/// See [`super::verified::Phase`].
+/// Begins a phase and returns the function that reports its progress; see
+/// [`super::verified::Phase`].
 pub(super) fn phase(activity: &'static str) -> Box<dyn FnMut(u64, u64)> {
     let mut progress = Progress::new(activity);
     Box::new(move |total, done| progress.at(total, done))
@@ -42,12 +44,13 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// `activity` is a word such as "Reading".
+    /// Begins a phase. `activity` is a word such as "Reading".
     pub(super) fn new(activity: &'static str) -> Self {
         Self::start(activity, stderr().is_terminal())
     }
 
-    /// Prints no lines, for a command that writes its result meanwhile.
+    /// Begins a phase that shows a bar but prints no lines, for a command that writes its result
+    /// meanwhile.
     pub(super) fn bar_only(activity: &'static str) -> Self {
         Self::start(activity, true)
     }

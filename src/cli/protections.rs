@@ -152,6 +152,7 @@ fn text(table: &Table, is_of_file: bool) -> String {
         }
         out.row_with_prose(&cells, protection.purpose());
     }
+
     for gap in table.gaps() {
         out.row("");
         out.prose(0, &format!("{}: {}.", gap.headline(), gap.example.reason));
@@ -169,6 +170,7 @@ fn text(table: &Table, is_of_file: bool) -> String {
             out.prose(2, remedy);
         }
     }
+
     let mut all = table.columns.values().flatten();
     let has_exception = all.any(|own| own.force == Force::On && !own.protection.is_report());
     let what = match table.force() {
@@ -183,9 +185,10 @@ fn text(table: &Table, is_of_file: bool) -> String {
         }
         Force::Off | Force::Unknown => return out.out,
     };
-    let who = match is_of_file {
-        true => "With this config, kraftd has",
-        false => "All voters have",
+    let who = if is_of_file {
+        "With this config, kraftd has"
+    } else {
+        "All voters have"
     };
     out.row("");
     out.prose(0, &format!("{who} {what}: see docs/guide/protections.md"));

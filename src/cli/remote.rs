@@ -57,11 +57,12 @@ impl Remote {
         }
     }
 
-    /// For the commands that an answer prints.
+    /// The connection options to repeat in the commands that the output suggests.
     pub(super) fn connection(&self) -> Connection {
         let [controller_login, broker_login] =
             [&self.args.command_config, &self.args.broker_config]
                 .map(|file| describe_client_config(file.as_ref()?));
+
         let options = [
             (
                 "--bootstrap-controller",
@@ -74,18 +75,25 @@ impl Remote {
             ),
             ("--broker-config", broker_login.as_ref().map(|it| &it.file)),
         ];
+
         let given = options
             .into_iter()
             .filter_map(|(name, it)| Some([name.into(), it?.clone()]));
-        let id = self.cluster_id.iter().filter(|_| self.args.is_given());
-        let id = id.map(|id| format!("--cluster-id={id}"));
+        let id = if self.args.is_given() {
+            self.cluster_id
+                .as_ref()
+                .map(|id| format!("--cluster-id={id}"))
+        } else {
+            None
+        };
+        let brokers = match &self.args.bootstrap_server {
+            Some(servers) if self.broker_failure().is_none() => Some(servers.clone()),
+            _ => None,
+        };
+
         Connection {
             options: given.flatten().chain(id).collect(),
-            brokers: self
-                .args
-                .bootstrap_server
-                .clone()
-                .filter(|_| self.broker_failure().is_none()),
+            brokers,
             broker_login: broker_login.or_else(|| controller_login.clone()),
             controller_login,
         }
@@ -119,8 +127,8 @@ impl Remote {
         Ok(Client::load(config)?)
     }
 
-    /// What `--bootstrap-server` tells. The first call prints the notes. A command that knows the
-    /// controllers goes on without brokers; see [`Self::broker_failure`].
+    /// Queries the brokers of `--bootstrap-server`. The first call prints the notes. A command that
+    /// knows the controllers goes on without brokers; see [`Self::broker_failure`].
     pub(super) fn brokers(&self) -> Result<Option<&Brokers>, Failure> {
         if self.args.bootstrap_server.is_none() {
             return Ok(None);
@@ -252,13 +260,13 @@ impl Remote {
         }))
     }
 
-    /// From the flag, or else from the brokers.
+    /// The cluster id from `--cluster-id`, or else from the brokers.
     pub(super) fn cluster_id(&self) -> Result<Option<String>, Failure> {
         let of_brokers = self.brokers()?.map(|it| it.cluster_id.clone());
         Ok(self.cluster_id.clone().or(of_brokers))
     }
 
-    /// The cluster, if one is named, or else the files.
+    /// Opens the source of the metadata: the cluster, if one is named, or else the files at `path`.
     pub(super) fn open(&self, path: Option<&Path>, wants_history: bool) -> anyhow::Result<Origin> {
         match self.fetch(wants_history)? {
             Some(cluster) => Ok(cluster),
@@ -328,7 +336,8 @@ impl Remote {
         Ok(self.facts_of(answers))
     }
 
-    /// Also has the settings that the brokers have told this command.
+    /// Builds the cluster's facts from the controllers' `answers`, and from the configs that the
+    /// brokers have reported to this command.
     pub(super) fn facts_of(&self, answers: Vec<Answer>) -> ClusterFacts {
         let mut facts = ClusterFacts::new(answers, None);
         doubt_voters(&mut facts);
@@ -366,11 +375,12 @@ fn current_copy() -> MutexGuard<'static, Option<PathBuf>> {
     COPY.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The newest metadata, with `wants_history` also its timeline. Prints the notes.
+/// Loads the newest metadata, with `wants_history` also its timeline. Prints the notes.
 pub(super) fn load(origin: &Origin, wants_history: bool) -> Result<Past, Failure> {
-    let past = match wants_history {
-        true => origin.load_with_timeline(&mut phase("Reading"))?,
-        false => origin.load_for_diagnosis(&mut phase("Reading"))?,
+    let past = if wants_history {
+        origin.load_with_timeline(&mut phase("Reading"))?
+    } else {
+        origin.load_for_diagnosis(&mut phase("Reading"))?
     };
     past.notes.iter().for_each(|note| report::note(note));
     Ok(past)

@@ -64,11 +64,14 @@ pub(super) fn error(text: &str) {
     say(text, |out, first| out.error(TITLE, first));
 }
 
-/// The lines after the first can be commands, and stay whole.
+/// Prints `text` to stderr; `write_first` formats its first line. The other lines can be commands,
+/// and stay whole.
 fn say(text: &str, write_first: fn(&mut Text, &str)) {
-    let (mut out, mut lines) = (Text::for_stderr(), text.split('\n'));
+    let mut out = Text::for_stderr();
+    let mut lines = text.split('\n');
     write_first(&mut out, lines.next().unwrap_or_default());
     lines.for_each(|line| out.row(line));
+
     out.out.pop();
     stderr::say(&out.out);
 }

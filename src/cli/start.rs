@@ -14,7 +14,8 @@ use super::usage::StartArgs;
 use super::{configuration, logging, report};
 use crate::runtime::{self, HTTP_KEY};
 
-/// What a way to start adds to the messages.
+/// What a way to start kraftd, such as in a container or as `java`, adds to the config and the
+/// messages.
 #[derive(Default)]
 pub(super) struct Platform {
     /// The first line of the log.
@@ -115,7 +116,8 @@ pub(super) fn run(
     Ok(ExitCode::SUCCESS)
 }
 
-/// An invalid value is no reason to refuse: only a node that runs can report the right one.
+/// The value of `--keep-history` from its environment variable. An invalid value is no reason to
+/// refuse the start: only a node that runs can report the right one.
 fn choice_in_variable() -> Option<Choice> {
     let text = std::env::var(Choice::VARIABLE)
         .ok()

@@ -51,15 +51,12 @@ pub(super) struct StateArgs {
 /// Prints the state.
 pub(super) fn run(args: &StateArgs) -> anyhow::Result<ExitCode> {
     let origin = Remote::new(&args.fetch).open(args.source.as_deref(), args.at.is_some())?;
+
     // With a cluster, the first argument is the selector.
-    let first = args
-        .source
-        .as_ref()
-        .filter(|_| origin.committed().is_some());
-    let selector = first.map_or_else(
-        || args.selector.as_str().into(),
-        |path| path.to_string_lossy(),
-    );
+    let selector = match &args.source {
+        Some(first) if origin.committed().is_some() => first.to_string_lossy(),
+        _ => args.selector.as_str().into(),
+    };
 
     let past = origin.load(args.at, &mut phase("Reading"))?;
     for note in &past.notes {
@@ -79,7 +76,7 @@ pub(super) fn run(args: &StateArgs) -> anyhow::Result<ExitCode> {
     Ok(past::exit_code(printed, &[&past]))
 }
 
-/// Responds to a selector without a node.
+/// Explains that a selector matches nothing in the metadata tree.
 fn explain(unknown: &Unknown, view: View<'_>, is_json: bool) -> anyhow::Result<ExitCode> {
     let name = unknown.name.split('/').next().unwrap_or_default();
     let topic = match &*unknown.path {

@@ -128,7 +128,7 @@ fn attempt(args: &StatusArgs, collector: &mut Collector<'_>) -> anyhow::Result<O
 
     let changes = collector.changes.recent(&seen, subject.scope);
     let connection = collector.remote.connection();
-    let subject = Some(&subject).filter(|_| seen.cluster.source.has_metadata());
+    let subject = seen.cluster.source.has_metadata().then_some(&subject);
     let text = if args.json {
         let mut source = seen.source_keys();
         source["recentChanges"] = changes.as_ref().map(RecentChanges::json).into();

@@ -6,7 +6,8 @@ use kraftd_core::types::format::clock;
 use super::terminal::Text;
 use crate::observer::source::client_changes::RecentChanges;
 
-/// Writes nothing if the whole window is known to have no such change.
+/// Writes the recent changes, or nothing if the whole window is known to have none that can break
+/// clients.
 pub(super) fn write(out: &mut Text, changes: &RecentChanges, now: Timestamp) {
     let limit = changes.limit(now);
     if changes.shown.is_empty() {

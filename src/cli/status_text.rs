@@ -14,10 +14,12 @@ use crate::observer::source::client_changes::RecentChanges;
 /// The answers of a healthy cluster to frequent questions that no advice answers.
 fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
     let mut brokers = subject.image().brokers().values();
-    let balance = match brokers.any(|it| it.rack.is_some()) {
-        true => "Leaders are balanced within each rack.",
-        false => "Leaders are balanced.",
+    let balance = if brokers.any(|broker| broker.rack.is_some()) {
+        "Leaders are balanced within each rack."
+    } else {
+        "Leaders are balanced."
     };
+
     let checks = || {
         verdict
             .findings()
@@ -35,6 +37,7 @@ fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
     let answers = answers.into_iter().filter(|(has_advice, _)| !has_advice);
     let survival = (!subject.lacks(Need::TopicSettings)).then(|| survival(subject));
     let texts = answers.map(|(_, text)| text).chain(survival.as_deref());
+
     let applies = verdict.severity() == Severity::Healthy
         && subject.lists_all
         && subject.scope == Scope::Cluster
@@ -44,7 +47,7 @@ fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
         .filter(|line| !line.is_empty())
 }
 
-/// `subject` is `None` without metadata.
+/// Formats a verdict for the terminal. `subject` is `None` without metadata.
 pub(super) fn text(
     out: Text,
     verdict: &Verdict,
@@ -78,10 +81,12 @@ fn is_prominent(finding: &&Finding) -> bool {
 
 impl Report<'_> {
     fn answer(&mut self, changes: Option<&RecentChanges>) {
-        let (verdict, subject) = (self.verdict, self.subject);
+        let verdict = self.verdict;
+        let subject = self.subject;
         for entry in verdict.entries() {
             self.entry(&entry);
         }
+
         match verdict.severity() {
             Severity::Healthy => self.out.titled(
                 Severity::Healthy,
@@ -98,11 +103,13 @@ impl Report<'_> {
         if let Some(line) = subject.and_then(|subject| fine(verdict, subject)) {
             self.out.prose(2, &line);
         }
+
         for finding in verdict.losses() {
             let text = format!("{} [{}]", lowercase(&finding.text), finding.check);
             self.out.titled(Severity::Degraded, "Possible loss:", &text);
             self.details(finding, 2);
         }
+
         let notes = Vec::from_iter(
             verdict
                 .mode_line()
@@ -112,6 +119,7 @@ impl Report<'_> {
         if !notes.is_empty() {
             self.out.prose(0, &notes.join(" "));
         }
+
         if let Some((changes, subject)) = changes.zip(subject) {
             status_changes::write(&mut self.out, changes, subject.now);
         }
@@ -128,7 +136,7 @@ impl Report<'_> {
         self.subject.is_some_and(|subject| subject.lists_all)
     }
 
-    /// What clients notice, what else is known of the node, and what to do.
+    /// Writes one problem: what clients notice, what else is known of the node, and what to do.
     fn entry(&mut self, entry: &Entry<'_>) {
         let lead = entry.lead();
         let title = format!("{}:", entry.severity().title());
@@ -155,7 +163,7 @@ impl Report<'_> {
         }
     }
 
-    /// Only the worst effect has examples, unless the user wants all.
+    /// Writes the effects on clients. Only the worst has examples, unless the user wants all.
     fn effects(&mut self, entry: &Entry<'_>) {
         let mut counts = Vec::new();
         for (position, (_, effect)) in entry.effects().into_iter().enumerate() {
@@ -171,8 +179,8 @@ impl Report<'_> {
         }
     }
 
-    /// A healthy answer says what it is about. So does the answer about a topic, whose owner asks
-    /// why an application fails.
+    /// Writes what the answer covers, if it is healthy or about a topic, whose owner asks why an
+    /// application fails.
     fn coverage(&mut self) {
         let verdict = self.verdict;
         let scope = self.subject.map(|subject| subject.scope);
@@ -209,7 +217,9 @@ impl Report<'_> {
 
     fn explanations(&mut self) {
         let shown = self.subject.map_or(0, Subject::examples_max);
-        let (all, shared) = (self.verdict.explanations(), self.verdict.shared_remedies());
+        let all = self.verdict.explanations();
+        let shared = self.verdict.shared_remedies();
+
         for explanation in all.iter().take(shown) {
             self.explanation(explanation, &shared);
         }
@@ -220,6 +230,7 @@ impl Report<'_> {
                 &format!("These are the first {first}; --all explains the others too."),
             );
         }
+
         for remedy in &shared {
             self.out.row("");
             self.out.prose(0, &remedy.sentence());
@@ -285,7 +296,7 @@ impl Report<'_> {
         }
     }
 
-    /// The advice and its commands, after the whole list of what they concern.
+    /// Writes the advice and its commands, after the whole list of what they concern.
     fn fix(&mut self, finding: &Finding, indent: usize) {
         if self.completes(finding.partitions.len()) {
             self.out

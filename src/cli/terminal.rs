@@ -13,7 +13,7 @@ use regex::Regex;
 use super::fit::{self, COLUMN_MIN};
 use crate::observer::tree::text::one_line;
 
-/// Longer lines are hard to read, even in a wide terminal.
+/// The maximum width of prose. Longer lines are hard to read, even in a wide terminal.
 const WIDTH_MAX: usize = 120;
 const COMMAND: Style = AnsiColor::Cyan.on_default();
 
@@ -23,7 +23,7 @@ static NEXT_PART: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(&format!(r"\. [A-Z`]|; at |[:;] (?:{verbs}) ")).expect("a valid pattern")
 });
 
-/// The default is the text for a pipe.
+/// Output that is being formatted. The default value formats for a pipe.
 #[derive(Default)]
 pub(super) struct Text {
     pub(super) out: String,
@@ -64,13 +64,13 @@ impl Text {
         self.out += &format!("{style}{text}{style:#}");
     }
 
-    /// A row of a table, which never wraps.
+    /// Writes a row of a table, which never wraps.
     pub(super) fn row(&mut self, text: &str) {
         self.out += &(one_line(text) + "\n");
     }
 
-    /// An empty line and aligned columns; the first row has the headings. Columns that do not fit
-    /// the terminal go to a further table, which repeats the first column.
+    /// Writes an empty line and aligned columns; the first row has the headings. Columns that do
+    /// not fit the terminal go to a further table, which repeats the first column.
     pub(super) fn table<const N: usize>(&mut self, rows: &[[String; N]]) {
         let widths: [usize; N] = std::array::from_fn(|at| {
             let cells = rows.iter().map(|row| row[at].len());
@@ -99,12 +99,12 @@ impl Text {
         }
     }
 
-    /// An empty line between items, which wrapped lines would otherwise blur.
+    /// Writes an empty line between items, which wrapped lines would otherwise blur.
     pub(super) fn separate(&mut self) {
         self.out.extend(self.width.map(|_| '\n'));
     }
 
-    /// Stays one line, so that it can be copied.
+    /// Writes a command on one line, so that it can be copied.
     pub(super) fn command(&mut self, indent: usize, command: &str) {
         self.out += &" ".repeat(indent);
         self.push_styled(COMMAND, &one_line(command));
@@ -116,15 +116,15 @@ impl Text {
         self.wrap(indent, indent.max(2), text);
     }
 
-    /// Prose after a title in the colour of `severity`.
+    /// Writes prose after a title in the colour of `severity`.
     pub(super) fn titled(&mut self, severity: Severity, title: &str, text: &str) {
         self.push_styled(style(severity), &one_line(title));
         self.out.extend((!text.is_empty()).then_some(' '));
         self.wrap(measure_text_width(title) + 1, 2, text);
     }
 
-    /// A row of a table whose last cell is prose. That cell wraps within its column, or gets lines
-    /// of its own if the column is narrow.
+    /// Writes a row of a table whose last cell is prose. That cell wraps within its column, or gets
+    /// lines of its own if the column is narrow.
     pub(super) fn row_with_prose(&mut self, cells: &[(Option<Severity>, String)], text: &str) {
         let mut column = 0;
         for (severity, cell) in cells {
@@ -138,14 +138,16 @@ impl Text {
         self.wrap(column, column, text);
     }
 
-    /// In a terminal, the cause comes first, and each remedy stands below it.
+    /// Writes an error. In a terminal, the cause comes first, and each remedy stands below it.
     pub(super) fn error(&mut self, title: &str, line: &str) {
-        let ends = NEXT_PART
-            .find_iter(line)
-            .filter(|_| self.width.is_some())
-            .map(|found| found.start() + 1);
+        let mut ends = Vec::new();
+        if self.width.is_some() {
+            ends.extend(NEXT_PART.find_iter(line).map(|part| part.start() + 1));
+        }
+        ends.push(line.len());
+
         let mut start = 0;
-        for end in Vec::from_iter(ends.chain([line.len()])) {
+        for end in ends {
             match start {
                 0 => self.titled(Severity::Critical, title, &line[..end]),
                 _ => self.prose(4, &line[start..end]),
@@ -159,11 +161,14 @@ impl Text {
         let Some(width) = self.width else {
             return self.row(text);
         };
-        let (text, mut is_command) = (one_line(text), false);
+
+        let text = one_line(text);
+        let mut is_command = false;
         let words = text.split(|letter| {
             is_command ^= letter == '`';
             letter == ' ' && !is_command
         });
+
         for (at, word) in words.enumerate() {
             let length = measure_text_width(word);
             if at > 0 && column + 1 + length > width {

@@ -120,10 +120,11 @@ pub(super) fn usage(error: &clap::Error, all: &clap::Command) -> ExitCode {
             .or_else(|| invalid_override(error))
             .or_else(|| split_credential(error, &Vec::from_iter(std::env::args_os())))
     };
-    match advice.filter(|_| error.use_stderr()) {
-        Some(sentence) => report::note(&sentence),
-        None => report::print_usage(error),
+    match advice {
+        Some(sentence) if error.use_stderr() => report::note(&sentence),
+        _ => report::print_usage(error),
     }
+
     let missing = error.get(clap::error::ContextKind::InvalidArg);
     if missing.is_some_and(|it| it.to_string() == "<SOURCE>") {
         report::note(
@@ -132,15 +133,17 @@ pub(super) fn usage(error: &clap::Error, all: &clap::Command) -> ExitCode {
              profile with `kraftd profile save`.",
         );
     }
+
     if !error.use_stderr() {
         return ExitCode::SUCCESS;
     }
     let Some(word) = word else {
         return ExitCode::from(2);
     };
-    match STORAGE_COMMANDS.contains(&word.as_str()) {
-        true => ExitCode::FAILURE,
-        false => ExitCode::from(2),
+    if STORAGE_COMMANDS.contains(&word.as_str()) {
+        ExitCode::FAILURE
+    } else {
+        ExitCode::from(2)
     }
 }
 

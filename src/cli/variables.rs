@@ -15,7 +15,8 @@ const BROKERS: &str = "bootstrap-server";
 const CONFIG: &str = "command-config";
 const BROKER_CONFIG: &str = "broker-config";
 const PROFILE: &str = "profile";
-/// The other commands work sooner without the brokers, if they know the controllers.
+/// The commands that need the brokers. The others work sooner without them, if they know the
+/// controllers.
 const NEEDING_BROKERS: [&str; 6] = ["status", "can-stop", "plan", "elect", "access", "observe"];
 
 /// A command line that gets more options.
@@ -43,7 +44,8 @@ impl Words<'_> {
         self.value(CONTROLLERS).is_some() || self.value(BROKERS).is_some()
     }
 
-    /// `None` if the command has no such flag, or has it already.
+    /// The command line with `flag` added; `None` if the command has no such flag, or has it
+    /// already.
     fn with(&self, flag: &str, value: OsString) -> Option<Vec<OsString>> {
         let mut word = OsString::from(format!("--{flag}="));
         word.push(value);
@@ -112,11 +114,12 @@ impl Words<'_> {
 #[derive(Debug)]
 pub(super) struct Completed {
     pub(super) words: Vec<OsString>,
-    /// The profile that has given an address or a login.
+    /// The profile that has supplied an address or a client config.
     pub(super) profile: Option<String>,
 }
 
-/// Adds the cluster to a command line that names no source, and the logins to one that connects.
+/// Adds the cluster to a command line that names no source, and the client configs to one that
+/// connects.
 ///
 /// # Errors
 /// The profile that applies is missing or has a mistake.
@@ -132,6 +135,7 @@ pub(super) fn complete(
             profile: None,
         });
     }
+
     let flag = line.value(PROFILE);
     let of = |option: &str| {
         let name = format!("KRAFTD_{}", option.to_uppercase().replace('-', "_"));
@@ -141,6 +145,7 @@ pub(super) fn complete(
     let mut name = flag
         .clone()
         .or_else(|| Some(of(PROFILE)?.to_string_lossy().into()));
+
     let has_default = [of(CONTROLLERS), of(BROKERS)].iter().any(Option::is_some);
     let is_wanted = has_default || name.is_some() || profiles.current().is_some();
     let mut lacks_address = is_wanted && line.lacks_source();
@@ -149,13 +154,19 @@ pub(super) fn complete(
         line.add(BROKERS, of(BROKERS));
         lacks_address = false;
     }
+
     // The current profile may be that of another cluster, which must not get its passwords.
-    name = name.or_else(|| profiles.current().filter(|_| lacks_address));
-    let name = name.filter(|_| lacks_address || line.has_address());
+    if name.is_none() && lacks_address {
+        name = profiles.current();
+    }
+    if name.is_some() && !lacks_address && !line.has_address() {
+        name = None;
+    }
     let profile = name.as_ref().map(|name| profiles.read(name)).transpose()?;
-    if let Some(profile) = profile.as_ref().filter(|_| lacks_address) {
+    if lacks_address && let Some(profile) = &profile {
         line.add_addresses(profile);
     }
+
     if line.has_address() || line.words.get(1).is_some_and(|command| command == "health") {
         line.add(CONFIG, of(CONFIG));
         line.add(BROKER_CONFIG, of(BROKER_CONFIG));
@@ -163,6 +174,7 @@ pub(super) fn complete(
     if let Some(profile) = profile {
         line.add_logins(profile);
     }
+
     Ok(Completed {
         words: line.words,
         profile: name,

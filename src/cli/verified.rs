@@ -45,9 +45,10 @@ pub(crate) fn cluster_id(found: Option<&str>, given: Option<&str>) -> anyhow::Re
     }
 }
 
-/// Position and size of a state.
+/// Describes the position and the size of a metadata state in one line.
 pub(crate) fn summary(past: &Past) -> String {
-    let (image, at) = (&past.image, past.provenance);
+    let image = &past.image;
+    let at = past.provenance;
     format!(
         "offset {}, epoch {}, {}: brokers={} topics={} partitions={}",
         at.offset,
@@ -74,7 +75,8 @@ pub(crate) fn with_progress(
     sink: Sink<'_>,
     phase: Phase,
 ) -> impl FnMut(VersionedRecord) {
-    let (total, mut done) = (past.image.partition_count() as u64, 0);
+    let total = past.image.partition_count() as u64;
+    let mut done = 0;
     let mut progress = phase("Writing");
     move |record| {
         done += u64::from(matches!(record.record, Record::Partition(_)));

@@ -87,7 +87,8 @@ impl Wait {
     }
 }
 
-/// Ages and counts change with each attempt, so they alone renew a note only now and then.
+/// Whether `reason` deserves a new progress note. Ages and counts change with each attempt, so they
+/// alone renew a note only now and then.
 fn is_news(last: &str, reason: &str, since_last: Duration) -> bool {
     let words = |text: &str| text.replace(|letter: char| letter.is_ascii_digit(), "");
     last != reason && (since_last >= FIGURES_INTERVAL || words(last) != words(reason))
@@ -96,11 +97,11 @@ fn is_news(last: &str, reason: &str, since_last: Duration) -> bool {
 /// The result of one attempt.
 pub(super) struct Outcome {
     pub(super) code: u8,
-    /// For stdout.
+    /// The text for stdout.
     pub(super) output: Vec<u8>,
-    /// Why the code is not 0, for the progress note.
+    /// Why the exit code is not 0, for the progress note.
     pub(super) reason: String,
-    /// Waiting cannot turn the code into 0.
+    /// Waiting cannot turn the exit code into 0.
     pub(super) is_final: bool,
 }
 

@@ -38,7 +38,7 @@ const ELECTION_POLL: Duration = Duration::from_millis(200);
 #[derive(Clone, Copy, Default)]
 pub(super) struct Wanted {
     pub(super) history: bool,
-    /// The proof that each node has run since the question.
+    /// Whether the command needs proof that each node has run since the command began to ask.
     pub(super) proof: bool,
     /// The value of `--min-isr`.
     pub(super) min_isr: Option<u16>,
@@ -47,7 +47,7 @@ pub(super) struct Wanted {
 /// Why the log could not be read.
 #[derive(Clone, Default)]
 struct Detour {
-    /// `None` if no leader responds.
+    /// The failure of the read; `None` if no leader responds.
     obstacle: Option<Failure>,
     /// The leader reports to this process itself.
     has_leader: bool,
@@ -55,7 +55,7 @@ struct Detour {
 
 pub(super) struct Collector<'a> {
     pub(super) remote: Remote,
-    /// From the last log that was read, if the history is wanted.
+    /// The changes in the last log that was read, if the history is wanted.
     pub(super) changes: ChangeLog,
     path: Option<&'a Path>,
     wanted: Wanted,
@@ -86,7 +86,8 @@ impl<'a> Collector<'a> {
         }
     }
 
-    /// Fails only if the command itself is at fault. An observation can lack the metadata.
+    /// Looks at the cluster once. Fails only if the command itself is wrong: an observation can
+    /// lack the metadata.
     pub(super) fn observe(&mut self) -> Result<Observation, Failure> {
         let mut reports = Reports::new(self.wanted.proof);
         let mut seen = match self.detour.take() {
@@ -108,7 +109,7 @@ impl<'a> Collector<'a> {
         Ok(seen)
     }
 
-    /// For a command that has no answer without the metadata.
+    /// Like [`Self::observe`], for a command that has no answer without the metadata.
     pub(super) fn observe_metadata(&mut self) -> Result<Observation, Failure> {
         let seen = self.observe()?;
         let source = &seen.cluster.source;
@@ -160,8 +161,8 @@ impl<'a> Collector<'a> {
         }
     }
 
-    /// A command cannot tell since when the leader is missing, so it waits for as long as a
-    /// handover may take. A proof has its own way to wait for a new leader.
+    /// Queries the controllers. A command cannot tell since when the leader is missing, so it waits
+    /// for as long as a handover may take. A proof has its own way to wait for a new leader.
     fn facts_after_handover(&self) -> Result<ClusterFacts, Failure> {
         let deadline = now() + Duration::from_millis(HANDOVER_MS);
         loop {
@@ -181,8 +182,10 @@ impl<'a> Collector<'a> {
                 return self.at_brokers(self.remote.facts_of(Vec::new()), Some(failure), reports);
             }
         };
-        // The login at the brokers may have the right to the report.
-        if let Some(found) = denial(&facts).filter(|_| self.wanted.proof)
+
+        // The principal at the brokers may have the permission for the leader's report.
+        if let Some(found) = denial(&facts)
+            && self.wanted.proof
             && self
                 .session()?
                 .is_some_and(|session| session.report().is_some())
@@ -238,7 +241,8 @@ impl<'a> Collector<'a> {
         Ok(self.session.as_mut())
     }
 
-    /// Takes what the brokers tell. `direct` has the answers of the controllers.
+    /// Builds the observation from what the brokers report. `direct` has the answers of the
+    /// controllers.
     fn at_brokers(
         &mut self,
         mut direct: ClusterFacts,

@@ -12,7 +12,7 @@ const PROOF_MS_MAX: u64 = 10_000;
 
 pub(super) struct Reports {
     start: Instant,
-    /// `None` if the command needs no proof.
+    /// The proof so far; `None` if the command needs none.
     proof: Option<Proof>,
 }
 
@@ -24,14 +24,16 @@ impl Reports {
         }
     }
 
-    /// Also returns whether the proof has ended.
+    /// Queries the next report. Also returns whether the proof has ended.
     fn next(
         &mut self,
         query: impl FnOnce() -> Result<ClusterFacts, Failure>,
     ) -> Result<(ClusterFacts, bool), Failure> {
         let elapsed_ms = || u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let (requested_ms, mut facts) = (elapsed_ms(), query()?);
+        let requested_ms = elapsed_ms();
+        let mut facts = query()?;
         let times = requested_ms..=elapsed_ms();
+
         let is_proven = (self.proof.as_mut()).is_none_or(|own| own.judge(&mut facts.quorum, times));
         Ok((facts, is_proven || requested_ms > PROOF_MS_MAX))
     }
@@ -49,7 +51,8 @@ impl Reports {
         }
     }
 
-    /// A node may have died while the metadata was read, so a proof needs a further report.
+    /// The last report after the metadata was read. A node may have died meanwhile, so a proof
+    /// needs a further report.
     pub(super) fn after(
         &mut self,
         before: ClusterFacts,

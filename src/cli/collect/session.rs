@@ -12,18 +12,21 @@ use crate::runtime::Client;
 pub(in crate::cli) struct BrokerSession {
     pub(in crate::cli) view: ClientView,
     pub(in crate::cli) network: Network,
-    /// Renews the login.
+    /// Renews the credentials as long as the session lasts.
     _client: Client,
 }
 
 impl BrokerSession {
-    /// `None` unless a broker of `--bootstrap-server` has responded.
+    /// Opens a session; `None` unless a broker of `--bootstrap-server` has responded.
     pub(in crate::cli) fn open(remote: &Remote) -> Result<Option<Self>, Failure> {
         let Some(brokers) = remote.brokers()? else {
             return Ok(None);
         };
-        let (mut client, network) = (remote.broker_client()?, Network::new()?);
+
+        let mut client = remote.broker_client()?;
+        let network = Network::new()?;
         network.start(&mut client, None)?;
+
         let others = brokers
             .addresses
             .values()
@@ -38,6 +41,7 @@ impl BrokerSession {
             addresses,
             brokers.cluster_id.clone(),
         );
+
         Ok(Some(Self {
             view,
             network,

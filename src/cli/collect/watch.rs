@@ -22,15 +22,17 @@ use crate::observer::clients::replica_logs::Listener;
 use crate::observer::source::observation::Observation;
 use crate::runtime::{Client, Measurement};
 
-/// Blocked producers leave a gap in few partitions, so the sample is large.
+/// The number of partitions in the sample. Blocked producers leave a gap in few partitions, so it
+/// is large.
 const PARTITIONS: usize = 20_000;
-/// Enough to see whether partitions have writes.
+/// The shortest watch, which is enough to see whether partitions have writes.
 const FIRST_LOOK: Duration = Duration::from_millis(700);
-/// Enough for the rate of a disk, and for the first signs of a slow broker.
+/// A longer watch, which is enough for the fill rate of a disk and the first signs of a slow
+/// broker.
 const SECOND_LOOK: Duration = Duration::from_secs(3);
-/// After this time, the command's copy of the metadata is too old.
+/// After a watch that takes longer than this, the command's copy of the metadata is too old.
 const QUICK: Duration = Duration::from_secs(2);
-/// A session, and the time to notice a silent broker.
+/// The longest watch: a broker session, and the time to notice a silent broker.
 const LIMIT: Duration = Duration::from_millis(WATCH_MS);
 
 #[derive(Default)]
@@ -39,12 +41,12 @@ pub(super) struct Watched {
     measured: Brokers,
     entrances: Brokers,
     sampling: Fact<Suspects>,
-    /// The caller must look at the cluster again.
+    /// The watch took so long that the caller must look at the cluster again.
     pub(super) took_long: bool,
 }
 
 impl Watched {
-    /// Leaves out brokers that have stopped or restarted meanwhile.
+    /// Adds the results to `facts`, except for brokers that have stopped or restarted meanwhile.
     pub(super) fn add_to(self, facts: &mut ClusterFacts, image: &Image) {
         let current = self.diagnoses.iter().filter(|(epoch, diagnosis)| {
             let broker = image.broker(diagnosis.broker);
@@ -97,16 +99,18 @@ impl Extent<'_> {
     }
 }
 
-/// Does nothing without `--bootstrap-server`.
+/// Watches the brokers for what `extent` asks. Does nothing without `--bootstrap-server`.
 pub(super) fn watch(
     remote: &Remote,
     seen: &Observation,
     extent: &Extent<'_>,
 ) -> Result<Watched, Failure> {
-    let (image, examines) = (seen.image(), extent.examines(&seen.cluster, seen.image()));
+    let image = seen.image();
+    let examines = extent.examines(&seen.cluster, image);
     let measures = extent.log_ends || extent.disks || extent.settings;
-    let Some(brokers) = remote.brokers()?.filter(|_| examines || measures) else {
-        return Ok(Watched::default());
+    let brokers = match remote.brokers()? {
+        Some(brokers) if examines || measures => brokers,
+        _ => return Ok(Watched::default()),
     };
     let Some(Listener::Named(listener)) = Listener::with(image, &brokers.addresses) else {
         let why = Reason::Other(
@@ -119,13 +123,16 @@ pub(super) fn watch(
             ..Watched::default()
         });
     };
+
     network::with_client(remote.broker_client()?, None, async |client: &Client| {
-        let (settings, id) = (&client.settings, brokers.cluster_id.clone());
+        let settings = &client.settings;
+        let id = brokers.cluster_id.clone();
         let pool = Arc::new(Pool::new(settings.clone(), id, Some(listener.to_owned())));
         let hidden = brokers.hidden_topics(settings, image).await;
         let mut rounds = Rounds::new(Arc::clone(&pool), PARTITIONS);
         rounds.leave_out(&hidden);
         let measurement = Measurement::new(Meter::new(extent.plan(), hidden), Arc::clone(&pool));
+
         let clock = Clock {
             start: Instant::now(),
             is_announced: Cell::new(false),
@@ -136,6 +143,7 @@ pub(super) fn watch(
             only_if(measures, clock.measure(measurement, seen)),
             only_if(extent.entrances, brokers.entrances(&pool, image, has_tls)),
         );
+
         let (diagnoses, sampling) = examined;
         Watched {
             entrances,
@@ -167,9 +175,12 @@ impl Clock {
     }
 
     async fn measure(&self, mut running: Measurement, seen: &Observation) -> Brokers {
-        let (image, facts) = (seen.image(), &seen.cluster);
+        let image = seen.image();
+        let facts = &seen.cluster;
         let is_measured = facts.all_active(image, BrokerFacts::is_replication_measured);
-        let (offset, level) = (facts.source.offset, facts.quorum.disk_warn_percent(image));
+        let offset = facts.source.offset;
+        let level = facts.quorum.disk_warn_percent(image);
+
         loop {
             running.tick(|| (image.clone(), offset), level).await;
             let present = running.present(image, offset, level);

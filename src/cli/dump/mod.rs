@@ -110,6 +110,7 @@ pub(super) fn dump(
             Err(failure) => complaints.push(failure.text),
         }
     }
+
     if args.verify {
         let sound = verify::verify(&sources, args.json, out)?;
         return Ok(match (sound, complaints.is_empty()) {
@@ -118,19 +119,22 @@ pub(super) fn dump(
             (true, false) => 1,
         });
     }
+
     let mut selection = Selection::new(args.offsets, &args.types, args.topic.as_deref());
-    let wants_ids = selection.wants_ids();
-    for source in sources.iter().filter(|_| wants_ids) {
-        // The second pass reports errors.
-        for item in source.files().flat_map(|file| source.walk(file)) {
-            if let Ok(Item::Batch { batch, .. }) = item {
-                read(&batch, |_, read| {
-                    selection.learn(&read);
-                    Ok(())
-                })?;
+    if selection.wants_ids() {
+        for source in &sources {
+            // The second pass reports errors.
+            for item in source.files().flat_map(|file| source.walk(file)) {
+                if let Ok(Item::Batch { batch, .. }) = item {
+                    read(&batch, |_, read| {
+                        selection.learn(&read);
+                        Ok(())
+                    })?;
+                }
             }
         }
     }
+
     let bytes = sources.iter().flat_map(Source::files).map(|it| it.bytes);
     let mut dump = Dump {
         printer: Printer::new(args.json, args.show_secrets),
@@ -146,13 +150,15 @@ pub(super) fn dump(
             dump.file(source, file, out)?;
         }
     }
+
     if !dump.selection.is_all() && dump.shown == 0 {
         report::note("no record matches the options");
     }
     Ok(u8::from(!dump.complaints.is_empty()))
 }
 
-/// The files of a backup stay readable after its temporary directory is deleted.
+/// Opens the files at `path`. Those of a backup stay readable after its temporary directory is
+/// deleted.
 fn open(path: &Path) -> Result<Source, Failure> {
     Origin::Files(path.into()).read(|files| Ok(Source::open(files)?))
 }

@@ -17,13 +17,13 @@ use crate::observer::tree::secrets::is_secret_config;
 /// Replaces a secret, as in Kafka's logs.
 const REDACTED: &str = "(redacted)";
 
-/// Printed bytes of an unreadable value.
+/// The maximum number of bytes that are printed of an unreadable value.
 const HEX_BYTES_MAX: usize = 1024;
 
 /// A record to print.
 pub(super) struct Shown<'a> {
     pub(super) batch: &'a Batch,
-    /// `None` for the rest of a malformed batch.
+    /// The undecoded record; `None` for the rest of a malformed batch.
     pub(super) raw: Option<&'a RawRecord>,
     pub(super) read: &'a Read,
 }
@@ -72,7 +72,8 @@ impl Printer {
         }
     }
 
-    /// `is_valid` is false if the checksum is wrong or the end is missing.
+    /// Prints the header of a batch. `is_valid` is false if the checksum is wrong or the end is
+    /// missing.
     pub(super) fn begin_batch(
         &mut self,
         position: u64,
@@ -132,10 +133,10 @@ impl Printer {
     }
 
     pub(super) fn end_batch(&self, out: &mut dyn Write) -> io::Result<()> {
-        match self.json {
-            true => writeln!(out, "]}}"),
-            false => Ok(()),
+        if self.json {
+            writeln!(out, "]}}")?;
         }
+        Ok(())
     }
 
     pub(super) fn record(&mut self, shown: &Shown<'_>, out: &mut dyn Write) -> io::Result<()> {
@@ -236,10 +237,12 @@ impl Printer {
         object.insert("type".to_owned(), json!(kind));
         object.insert("version".to_owned(), json!(version));
         object.insert("valueSize".to_owned(), json!(value.len()));
+
         let shown = &value[..value.len().min(HEX_BYTES_MAX)];
-        let hex = match self.show_secrets {
-            false => REDACTED.to_owned(),
-            true => shown.iter().map(|byte| format!("{byte:02x}")).collect(),
+        let hex = if self.show_secrets {
+            shown.iter().map(|byte| format!("{byte:02x}")).collect()
+        } else {
+            REDACTED.to_owned()
         };
         object.insert("hex".to_owned(), json!(hex));
         object
@@ -273,7 +276,7 @@ impl Printer {
     }
 }
 
-/// The name of the kind in the output.
+/// The name of a kind of damage in the output.
 pub(super) const fn name(kind: DamageKind) -> &'static str {
     match kind {
         DamageKind::TornTail => "torn",

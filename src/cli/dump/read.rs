@@ -11,7 +11,7 @@ use kraftd_core::records::control::ControlRecord;
 pub(super) enum Read {
     Metadata(VersionedRecord),
     Control(ControlRecord),
-    /// Why it cannot be read.
+    /// The record cannot be read, for this reason.
     Unknown(String),
 }
 

@@ -10,7 +10,7 @@ use kraftd_core::types::{Offset, Uuid, edit_distance, ids};
 
 use super::read::Read;
 
-/// `A..B`, both inclusive.
+/// The value of `--offsets`: `A..B`, both inclusive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in super::super) struct Offsets {
     first: i64,
@@ -45,7 +45,7 @@ impl FromStr for Offsets {
 pub(in super::super) struct Type(&'static str);
 
 impl Type {
-    /// Both records of ACLs.
+    /// The type that selects both records of ACLs, for their creation and their removal.
     const ACL: Self = Self("ACL");
 
     fn includes(self, name: &str) -> bool {
@@ -56,7 +56,7 @@ impl Type {
 impl FromStr for Type {
     type Err = anyhow::Error;
 
-    /// Ignores case, underscores and the word "record" at the end.
+    /// Parses a type name. Ignores case, underscores and the word "record" at the end.
     fn from_str(text: &str) -> anyhow::Result<Self> {
         let plain = |name: &str| {
             let name = name.to_ascii_uppercase().replace(['_', '-'], "");

@@ -19,11 +19,11 @@ struct Verdict {
     batches: u64,
     records: u64,
     findings: Vec<(&'static str, String)>,
-    /// Findings above the limit.
+    /// The number of findings beyond [`FINDINGS_MAX`].
     left_out: u64,
 }
 
-/// Further findings in a file are only counted.
+/// The maximum number of listed findings in a file. Further ones are only counted.
 const FINDINGS_MAX: usize = 100;
 
 impl Verdict {
@@ -70,7 +70,8 @@ impl Verdict {
     }
 }
 
-/// A torn tail of a file that has changed its size: a process is writing to it.
+/// Whether the damage is a torn tail of a file that has changed its size: a process is writing to
+/// it.
 fn is_being_written(file: &MetadataFile, damage: &Damage) -> bool {
     damage.kind == DamageKind::TornTail
         && std::fs::metadata(&file.path).is_ok_and(|now| now.len() != file.bytes)

@@ -49,9 +49,10 @@ kraftd elect --json: one object
   unrestored, refusal    partitions whose assignments are still in --file; the controller's reason
 ";
 
-/// Without `request.timeout.ms`. Brokers are busy after an outage.
+/// The timeout of a query if `request.timeout.ms` is not set. Brokers are busy after an outage.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
-/// Longer than the timeout in the request, within which a controller may compare the logs itself.
+/// The timeout of a write. It is longer than the one in the request, within which a controller may
+/// compare the logs itself.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// Arguments of `elect`.
@@ -162,7 +163,7 @@ pub(super) fn run(args: &ElectArgs) -> anyhow::Result<ExitCode> {
     Ok(report::print_found(ExitCode::from(code), &text))
 }
 
-/// From the active controller, because the metadata of a broker can be outdated.
+/// Loads the metadata from the active controller, because that of a broker can be outdated.
 fn load(remote: &Remote, wants_history: bool) -> anyhow::Result<Past> {
     progress::restart();
     let past = remote::load(&remote.open(None, wants_history)?, wants_history)?;
@@ -181,7 +182,8 @@ fn compare(
     cluster_id: &str,
     facts: &ClusterFacts,
 ) -> Result<Vec<Case>, Failure> {
-    let (image, topic) = (&past.image, args.topic.as_deref());
+    let image = &past.image;
+    let topic = args.topic.as_deref();
     let mut counts = Counts::default();
     counts.update(image, Defaults::new(image, None));
     let subject = Subject {
@@ -193,12 +195,14 @@ fn compare(
         scope: topic.map(Scope::Topic).unwrap_or_default(),
         lists_all: true,
     };
+
     if let Some(sentence) = subject.why_invalid() {
         return Err(FailureKind::NotFound.with(sentence));
     }
     if let Some(id) = args.broker.filter(|id| image.broker(NodeId(*id)).is_none()) {
         return Err(FailureKind::NotFound.with(format!("broker {id} is not registered")));
     }
+
     let mut offline = Vec::from_iter(image.partitions_without_leader());
     offline.retain(|it| topic.is_none_or(|name| name == it.topic.name()));
     if let Some((name, index)) = topic.zip(args.partition.map(PartitionId)) {
@@ -209,6 +213,7 @@ fn compare(
         offline.retain(|it| it.index == index);
     }
     offline.sort_unstable_by_key(|it| (it.topic.name(), it.index));
+
     let client = remote.broker_client()?;
     let named = remote
         .brokers()?
@@ -225,6 +230,7 @@ fn compare(
         brokers.collect(&offline).await
     };
     let answers = with_client(client, timeout, query)?;
+
     let options = Options {
         allows_unanswered: args.allow_unanswered,
         allows_empty: args.allow_empty,
@@ -297,9 +303,9 @@ impl Admin for Cluster<'_> {
 
     fn elect_unclean(&mut self, partitions: &[&PartitionName]) -> Result<Refusals, Failure> {
         let names = Vec::from_iter(partitions.iter().map(|it| (&*it.topic, it.index)));
-        match names.is_empty() {
-            true => Ok(Vec::new()),
-            false => self.write(async |it| it.elect_unclean(&names).await),
+        if names.is_empty() {
+            return Ok(Vec::new());
         }
+        self.write(async |it| it.elect_unclean(&names).await)
     }
 }

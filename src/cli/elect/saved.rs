@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 const FORMAT: &str = "kraftd-elect";
 const VERSION: u64 = 1;
-/// More than a million lists take.
+/// The maximum size of the file, which is more than a million replica lists take.
 const BYTES_MAX: u64 = 1 << 29;
 
 pub(crate) struct Saved {
@@ -40,7 +40,7 @@ impl Saved {
         Self { path, cluster_id }
     }
 
-    /// No lists without a file.
+    /// Reads the saved replica lists. There are none if the file does not exist.
     pub(crate) fn read(&self) -> anyhow::Result<Vec<Reorder>> {
         let Some(bytes) = atomic::read_small(&self.path, BYTES_MAX)? else {
             return Ok(Vec::new());
@@ -64,7 +64,7 @@ impl Saved {
         )
     }
 
-    /// No file without lists.
+    /// Saves the replica lists. Without any, no file remains.
     pub(crate) fn write(&self, lists: &[Reorder]) -> anyhow::Result<()> {
         if lists.is_empty() {
             if atomic::is_file(&self.path)? {

@@ -43,7 +43,7 @@ pub(in crate::cli) struct Side {
     pub(in crate::cli) ignore: Option<String>,
 }
 
-/// A client has these keys, and a broker has not.
+/// The properties that a client has and a broker has not.
 const OF_CLIENTS: [&str; 6] = [
     CONTROLLERS.key,
     BROKERS.key,
@@ -52,7 +52,8 @@ const OF_CLIENTS: [&str; 6] = [
     "acks",
     "retries",
 ];
-/// An unknown key with such a start is a mistake. Others can be of producers or consumers.
+/// An unknown property with one of these prefixes is a mistake. Others can be of producers or
+/// consumers.
 const STARTS: [&str; 4] = ["bootstrap.", "sasl.", "security.", "ssl."];
 const USUAL: [&str; 7] = [
     acceptance::KEY,
@@ -67,11 +68,11 @@ const USUAL: [&str; 7] = [
 const NO_PROPERTY: &str = "this line is not a property; write it as name=value, or if it continues \
     a value, end the previous line with \\";
 
-/// A value with a further key after it.
+/// Matches a value that has a further property after it.
 static JOINED: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"(ssl|sasl)\.[\w.]+\s*=|\s[\w.]+\s*=").expect("a valid pattern"));
 
-/// The ends of the keys whose values `show` prints. Any other key may hold a secret.
+/// The suffixes of the properties whose values `show` prints. Any other one may hold a secret.
 const PUBLIC: [&str; 10] = [
     CONTROLLERS.key,
     BROKERS.key,
@@ -92,7 +93,7 @@ pub(super) fn is_public(key: &str) -> bool {
 /// What is wrong in a file of a profile.
 #[derive(Debug)]
 struct Mistake {
-    /// `None` for a property that is missing.
+    /// The line number; `None` for a property that is missing.
     line: Option<usize>,
     message: String,
 }
@@ -213,7 +214,9 @@ fn mistake(line: &Line, role: Role) -> Option<String> {
     let is_key = key.contains('.') && key.chars().all(is_letter);
     let mut usual = OF_CLIENTS.iter().chain(&USUAL);
     let near = usual.find(|name| name.contains('.') && edit_distance(name, key, 3).is_some());
-    let (path, is_path) = (line.value.trim(), key.ends_with("store.location"));
+    let path = line.value.trim();
+    let is_path = key.ends_with("store.location");
+
     let message = match near {
         // Such a line can be a part of a password or of a private key.
         _ if !is_known && !is_key => NO_PROPERTY.to_owned(),

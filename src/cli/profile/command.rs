@@ -86,6 +86,7 @@ pub(in crate::cli) fn run(args: &ProfileArgs) -> anyhow::Result<ExitCode> {
             ));
         }
     }
+
     let name = match &args.action {
         None | Some(Action::List) => return list(&profiles),
         Some(Action::Show { name }) => return show(&profiles, name.clone()),
@@ -103,7 +104,9 @@ pub(in crate::cli) fn run(args: &ProfileArgs) -> anyhow::Result<ExitCode> {
         }
         Some(Action::Use { name }) => profiles.read(name).map(|_| name)?,
     };
-    let (file, dir) = (profiles.folder()?.join(CURRENT), profiles.path(name)?);
+
+    let file = profiles.folder()?.join(CURRENT);
+    let dir = profiles.path(name)?;
     fs::write(&file, format!("{name}\n")).with_context(|| cannot_write(&file))?;
     Ok(report::print_lines(|out| {
         writeln!(out, "The current profile is {name}, in {}", dir.display())
@@ -128,7 +131,8 @@ fn cannot_write(path: &Path) -> String {
 }
 
 fn list(profiles: &Profiles) -> anyhow::Result<ExitCode> {
-    let (mut text, mut code) = (String::new(), ExitCode::SUCCESS);
+    let mut text = String::new();
+    let mut code = ExitCode::SUCCESS;
     for name in profiles.names() {
         let mark = if profiles.current().as_ref() == Some(&name) {
             '*'
@@ -151,6 +155,7 @@ fn list(profiles: &Profiles) -> anyhow::Result<ExitCode> {
                 )
             },
         );
+
         if what.is_err() {
             code = ExitCode::from(2);
         }
@@ -159,6 +164,7 @@ fn list(profiles: &Profiles) -> anyhow::Result<ExitCode> {
             one_line(&what.unwrap_or_else(|error| format!("{error:#}")))
         );
     }
+
     if text.is_empty() {
         let folder = profiles.folder()?.display();
         report::note(&format!(
@@ -172,7 +178,9 @@ fn show(profiles: &Profiles, name: Option<String>) -> anyhow::Result<ExitCode> {
     let name = name
         .or_else(|| profiles.current())
         .context("there is no current profile: pass a profile name")?;
-    let (profile, mut text) = (profiles.read(&name)?, String::new());
+    let profile = profiles.read(&name)?;
+
+    let mut text = String::new();
     for side in profile.controllers.iter().chain(&profile.brokers) {
         text += &format!("# {}\n", side.file.display());
         for line in config::read_lines(&side.file)? {
@@ -191,7 +199,7 @@ fn show(profiles: &Profiles, name: Option<String>) -> anyhow::Result<ExitCode> {
     Ok(report::print_unwrapped(ExitCode::SUCCESS, &text))
 }
 
-/// Deletes nothing if the folder has other files, such as a key store.
+/// Deletes a profile. Deletes nothing if its folder has other files, such as a keystore.
 fn delete(profiles: &Profiles, name: &str) -> anyhow::Result<ExitCode> {
     let dir = profiles.existing(name)?;
     let cannot = || format!("cannot delete {}", dir.display());
@@ -216,12 +224,14 @@ fn delete(profiles: &Profiles, name: &str) -> anyhow::Result<ExitCode> {
     }))
 }
 
-/// The old profile stays unless the new one is valid.
+/// Saves a profile. The old one stays unless the new one is valid.
 fn save(profiles: &Profiles, args: &SaveArgs) -> anyhow::Result<()> {
-    let (folder, dir) = (profiles.folder()?, profiles.path(&args.name)?);
+    let folder = profiles.folder()?;
+    let dir = profiles.path(&args.name)?;
     let private = |path| DirBuilder::new().recursive(true).mode(0o700).create(path);
     private(folder).with_context(|| cannot_write(folder))?;
     let draft = tempfile::tempdir_in(folder).with_context(|| cannot_write(folder))?;
+
     let shared = args.command_config.as_deref();
     let has_controllers = args.bootstrap_controller.is_some() || args.broker_config.is_some();
     let sides = [
@@ -238,6 +248,7 @@ fn save(profiles: &Profiles, args: &SaveArgs) -> anyhow::Result<()> {
             &args.bootstrap_server,
         ),
     ];
+
     let mut ignore = args.ignore.line().map(|line| line + "\n");
     for (role, _, source, servers) in sides.iter().filter(|(_, is_wanted, ..)| *is_wanted) {
         let file = draft.path().join(role.file);
@@ -255,20 +266,21 @@ fn save(profiles: &Profiles, args: &SaveArgs) -> anyhow::Result<()> {
         let name = source.unwrap_or_else(|| Path::new(role.file));
         super::check::read(file, name, *role)?;
     }
+
     private(&dir).with_context(|| cannot_write(&dir))?;
     for (role, is_wanted, ..) in sides {
         let file = dir.join(role.file);
-        match is_wanted {
-            true => fs::rename(draft.path().join(role.file), &file),
-            false if file.exists() => fs::remove_file(&file),
-            false => Ok(()),
+        if is_wanted {
+            fs::rename(draft.path().join(role.file), &file).with_context(|| cannot_write(&file))?;
+        } else if file.exists() {
+            fs::remove_file(&file).with_context(|| cannot_write(&file))?;
         }
-        .with_context(|| cannot_write(&file))?;
     }
     Ok(())
 }
 
-/// The lines of `source` keep their numbers. Kafka's tools refuse both kinds of address at once.
+/// The content of one file of a profile. The lines of `source` keep their numbers. Kafka's tools
+/// refuse both kinds of bootstrap address at once.
 fn content(role: Role, source: Option<&Path>, servers: Option<&str>) -> anyhow::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if let Some(source) = source {

@@ -31,7 +31,9 @@ impl Profile {
             let read = || check::read(file.clone(), &file, role);
             exists.then(read).transpose()
         };
-        let (controllers, brokers) = (side(CONTROLLERS)?, side(BROKERS)?);
+        let controllers = side(CONTROLLERS)?;
+        let brokers = side(BROKERS)?;
+
         if controllers
             .iter()
             .chain(&brokers)

@@ -93,7 +93,7 @@ enum Route {
 }
 
 impl Route {
-    /// Also returns the first answers.
+    /// Chooses the route and connects. Also returns the first answers.
     fn open(args: &QuorumArgs, remote: &Remote) -> Result<(Self, Vec<Answer>), Failure> {
         let network = Network::new()?;
         let direct = remote.client(&[]).and_then(|mut client| {
@@ -130,7 +130,8 @@ impl Route {
         Ok((Self::Direct { client, network }, first))
     }
 
-    /// The answers after [`WATCH_PAUSE`]. The runtime renews the credentials meanwhile.
+    /// Waits for [`WATCH_PAUSE`] and returns the next answers. The runtime renews the credentials
+    /// meanwhile.
     fn next(&mut self, known: &[Target]) -> Vec<Answer> {
         let pause = async { tokio::time::sleep(WATCH_PAUSE).await };
         match self {

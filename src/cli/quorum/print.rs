@@ -42,7 +42,7 @@ const OBSERVER_COLUMNS: [(&str, &str); 7] = [
     ("LAST FETCH", "lastContactMs"),
 ];
 
-/// `now` is in milliseconds since 1970.
+/// The report as JSON. `now` is in milliseconds since 1970.
 pub(super) fn json(
     quorum: &Quorum<'_>,
     findings: &[Finding],
@@ -75,11 +75,13 @@ pub(super) fn json(
 }
 
 fn controller<'a>(quorum: &Quorum<'a>, member: &Controller<'a>) -> Value {
-    let (view, progress) = (member.view, member.progress);
+    let view = member.view;
+    let progress = member.progress;
     let role = quorum.role(member);
-    let direct = view.filter(|_| !quorum.is_forwarded());
-    let unreachable = Some("unreachable").filter(|_| !quorum.is_outside);
+    let direct = if quorum.is_forwarded() { None } else { view };
+    let unreachable = (!quorum.is_outside).then_some("unreachable");
     let voters = view.map(|it| &it.voters).filter(|it| !it.is_empty());
+
     json!({
         "id": member.id.0,
         "address": member.address.as_ref().map(ToString::to_string),
@@ -99,7 +101,8 @@ fn controller<'a>(quorum: &Quorum<'a>, member: &Controller<'a>) -> Value {
     })
 }
 
-/// A Java leader does not say what fetches, so the kind is then inferred from the id.
+/// One observer as JSON. A Java leader does not report what kind of node fetches, so the kind is
+/// then inferred from the id.
 fn observer(quorum: &Quorum<'_>, progress: &Member) -> Value {
     let kind = match progress.key.id {
         id if quorum.members.iter().any(|it| it.id == id) => "controller",
@@ -125,16 +128,18 @@ fn denied(quorum: &Quorum<'_>) -> Vec<&'static str> {
     Vec::from_iter(BTreeSet::from_iter(all.copied()))
 }
 
-/// The place of this command does not explain why the controllers miss each other.
+/// The hint that this command may run outside the cluster's network. It is empty if the controllers
+/// miss each other, which the place of this command does not explain.
 fn outside_hint(quorum: &Quorum<'_>, findings: &[Finding]) -> &'static str {
     let is_missed = |found: &Finding| match found.check {
         Check::UnreachableEndpoint => true,
         Check::Unreachable => found.controller.is_some() && quorum.leader().is_none(),
         _ => false,
     };
-    match findings.iter().any(is_missed) {
-        true => "",
-        false => " That is normal behind a port-forward; otherwise check advertised.listeners.",
+    if findings.iter().any(is_missed) {
+        ""
+    } else {
+        " That is normal behind a port-forward; otherwise check advertised.listeners."
     }
 }
 
@@ -224,7 +229,7 @@ fn cell(row: &Value, key: &str) -> String {
     }
 }
 
-/// Writes nothing without rows.
+/// Writes a table, or nothing if there are no rows.
 fn table<const N: usize>(out: &mut Text, columns: &[(&str, &str); N], rows: &Value) {
     let Some(rows) = rows.as_array().filter(|rows| !rows.is_empty()) else {
         return;

@@ -51,6 +51,7 @@ fn dependencies(text: &str) -> anyhow::Result<String> {
         .parse()
         .ok()
         .with_context(|| format!("Invalid version format: {level} for feature {name}"))?;
+
     if name == METADATA_VERSION {
         let known = MetadataVersion::from_level(level)
             .with_context(|| format!("Unknown metadata.version {level}"))?;
@@ -59,6 +60,7 @@ fn dependencies(text: &str) -> anyhow::Result<String> {
             known.name()
         ));
     }
+
     let feature = Feature::by_name(name).with_context(|| format!("Unknown feature: {name}"))?;
     let row = feature
         .at(level)
@@ -66,12 +68,13 @@ fn dependencies(text: &str) -> anyhow::Result<String> {
     if row.dependencies.is_empty() {
         return Ok(format!("{name}={level} has no dependencies."));
     }
+
     let mut lines = vec![format!("{name}={level} requires:")];
     for (needed, at) in row.dependencies {
-        let known = MetadataVersion::from_level(*at).filter(|_| *needed == METADATA_VERSION);
-        let label = known
-            .map(|level| format!(" ({})", level.name()))
-            .unwrap_or_default();
+        let label = match MetadataVersion::from_level(*at) {
+            Some(known) if *needed == METADATA_VERSION => format!(" ({})", known.name()),
+            _ => String::new(),
+        };
         lines.push(format!("    {needed}={at}{label}"));
     }
     Ok(lines.join("\n"))
@@ -209,7 +212,9 @@ fn metadata_version(
     requested: &BTreeMap<String, i16>,
     unstable: bool,
 ) -> anyhow::Result<MetadataVersion> {
-    let (first, last) = (MetadataVersion::MINIMUM, MetadataVersion::LATEST_TESTING);
+    let first = MetadataVersion::MINIMUM;
+    let last = MetadataVersion::LATEST_TESTING;
+
     match (release, requested.get(METADATA_VERSION)) {
         (Some(_), Some(_)) => bail!(
             "Use --release-version instead of --feature metadata.version=X to avoid ambiguity."

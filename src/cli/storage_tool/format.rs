@@ -56,7 +56,7 @@ struct Plan {
     metadata_directory: Uuid,
 }
 
-/// Returns the warnings.
+/// Formats the directories, and appends the text for stdout to `output`. Returns the warnings.
 fn run(args: &FormatArgs, config: &Config, output: &mut String) -> anyhow::Result<Vec<String>> {
     let plan = plan(args, config)?;
     let Some(mut todo) = unformatted(args, config, output)? else {
@@ -93,7 +93,8 @@ fn run(args: &FormatArgs, config: &Config, output: &mut String) -> anyhow::Resul
     Ok(warnings)
 }
 
-/// No error, as in Kafka: a proxy or NAT can map one port to the other.
+/// Warns if this voter's port differs from that in its config. As in Kafka, that is no error: a
+/// proxy or NAT can map one port to the other.
 fn other_port(plan: &Plan, config: &Config) -> Option<String> {
     let id = config.node_id;
     let recorded = plan.voters.as_ref()?.get(&id)?.port;
@@ -107,7 +108,8 @@ fn other_port(plan: &Plan, config: &Config) -> Option<String> {
     })
 }
 
-/// A level that an older release supports suggests that its controller can use the directory.
+/// Warns that an older Java controller cannot start from the directory, although a level that its
+/// release supports suggests so.
 fn older_java(plan: &Plan) -> Option<String> {
     let text = "a Java controller older than Kafka 4.4 would not read the initial feature levels \
                 and SCRAM users from this directory. For such a controller, format with the \
@@ -115,7 +117,8 @@ fn older_java(plan: &Plan) -> Option<String> {
     (plan.levels.metadata_version <= LAST_WITH_BOOTSTRAP_FILE).then(|| text.to_owned())
 }
 
-/// These options shape only a new metadata directory. Kafka's tool drops them silently.
+/// Warns of options that shape only a new metadata directory, and were not applied. Kafka's tool
+/// drops them silently.
 fn warn_of_unapplied(args: &FormatArgs, config: &Config) {
     let quorum = &args.quorum;
     let options = [
@@ -169,9 +172,12 @@ fn restore_identity(args: &FormatArgs, config: &Config) -> Result<Option<String>
         Some(id) => (id, "from the voters record"),
         None => (random_id(), "new"),
     };
+
     let path = config.metadata_log_dir.join(META_PROPERTIES_FILE);
     MetaProperties::new(args.cluster_id.clone(), config.node_id, id).write(&path)?;
-    let (path, id) = (path.display(), base64url(id));
+
+    let path = path.display();
+    let id = base64url(id);
     Ok(Some(format!(
         "Restored {path} with directory.id={id} ({origin}). The metadata is unchanged.\n"
     )))

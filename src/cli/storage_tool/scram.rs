@@ -77,7 +77,8 @@ fn shown_mechanism(text: &str) -> &str {
     }
 }
 
-/// After a wrong separator, a value includes the next field, as in `iterations=4096;password=x`.
+/// The form of a value that an error may show. After a wrong separator, a value includes the next
+/// field, as in `iterations=4096;password=x`.
 fn shown_value(text: &str) -> &str {
     if text.contains("password") {
         HIDDEN
@@ -86,7 +87,7 @@ fn shown_value(text: &str) -> &str {
     }
 }
 
-/// `shown` stands for `text` in the error.
+/// Decodes the Base64 value `text`. In the error, `shown` stands for it.
 fn decode(what: &str, text: &str, shown: &str) -> anyhow::Result<Vec<u8>> {
     STANDARD
         .decode(text)
