@@ -1,4 +1,4 @@
-//! What only the brokers know: the settings in their files, and their disks.
+//! What only the brokers know: their static configs, and their disks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,9 +26,10 @@ use tokio::task::JoinSet;
 use super::rights;
 
 pub(super) const MIN_ISR: &str = "min.insync.replicas";
-/// A broker opens its port a moment after it has become active.
+/// The backoff before a second connection attempt. A broker opens its port a moment after it has
+/// become active.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// Brokers that are queried at the same time.
+/// The number of brokers that are queried at the same time.
 pub(super) const PARALLEL: usize = 32;
 
 #[derive(Clone, Debug)]
@@ -42,9 +43,10 @@ pub(crate) struct Brokers {
     pub(crate) settings: BTreeMap<NodeId, Result<Layers, Reason>>,
     /// How long each broker has taken for its first request.
     response_ms: BTreeMap<i32, u64>,
-    /// As for `--bootstrap-controller`; empty if the brokers do not tell.
+    /// The controllers' addresses in the notation of `--bootstrap-controller`; empty if the brokers
+    /// do not report them.
     controllers: String,
-    /// The highest value; `None` unless all active brokers have told theirs.
+    /// The highest `min.insync.replicas`; `None` unless all active brokers have reported theirs.
     pub(crate) min_isr: Option<usize>,
     pub(crate) notes: Vec<String>,
 }
@@ -65,7 +67,8 @@ pub(crate) async fn query(
     settings: &PeerSettings,
     servers: &[HostPort],
 ) -> Result<Brokers, Failure> {
-    let (mut reasons, mut is_refused) = (Vec::new(), false);
+    let mut reasons = Vec::new();
+    let mut is_refused = false;
     for address in servers {
         match query_at(settings, address).await {
             Ok(Ok(found)) => return Ok(found),
@@ -77,6 +80,7 @@ pub(crate) async fn query(
             }
         }
     }
+
     let text = format!(
         "Cannot query a broker of --bootstrap-server at {}",
         reasons.join("; at ")
@@ -105,6 +109,7 @@ async fn query_at(
         Ok(cluster) => cluster,
         Err(code) => return Ok(Err(UnusableBroker::Refused(code))),
     };
+
     let pool = Arc::new(Pool::once(settings.clone(), cluster.id.clone(), None));
     let answers = at_each(listed(&cluster.controllers), |to| {
         let pool = Arc::clone(&pool);
@@ -142,6 +147,7 @@ async fn query_at(
         )),
         _ => None,
     };
+
     Ok(Ok(Brokers {
         cluster_id: cluster.id,
         addresses: cluster.controllers,
@@ -150,7 +156,11 @@ async fn query_at(
         controllers: controllers(&mut connection, &all).await.unwrap_or_default(),
         settings: all,
         response_ms,
-        min_isr: values.last().copied().filter(|_| silent.is_none()),
+        min_isr: if silent.is_none() {
+            values.last().copied()
+        } else {
+            None
+        },
         notes: Vec::from_iter(note),
     }))
 }
@@ -169,7 +179,8 @@ pub(super) async fn at_each<T: Send + 'static, F: Future<Output = T> + Send + 's
     let mut answers = BTreeMap::new();
     for some in targets.chunks(PARALLEL) {
         let queries = some.iter().map(|to| {
-            let (id, work) = (to.id, Box::pin(query(to.clone())));
+            let id = to.id;
+            let work = Box::pin(query(to.clone()));
             async move { (id, work.await) }
         });
         answers.extend(JoinSet::from_iter(queries).join_all().await);
@@ -177,7 +188,8 @@ pub(super) async fn at_each<T: Send + 'static, F: Future<Output = T> + Send + 's
     answers
 }
 
-/// If the first query has worked, only a certificate needs another connection.
+/// Connects to a broker, with a second attempt after a failure. If the first query has worked, only
+/// a certificate needs another connection.
 async fn try_twice(
     pool: &Pool,
     to: &Target,
@@ -194,13 +206,13 @@ async fn try_twice(
     pool.connect(to).await
 }
 
-/// The value in effect.
+/// The effective value of the config `key`.
 fn value<'a>(settings: &'a Layers, key: &str) -> Option<&'a str> {
     Some(&settings.get(key)?.first()?.value)
 }
 
 impl Brokers {
-    /// As for `--bootstrap-controller`.
+    /// The controllers' addresses in the notation of `--bootstrap-controller`.
     pub(crate) fn controllers(&self) -> Result<&str, Failure> {
         match (&*self.controllers, self.has_zookeeper) {
             ("", true) => Err(FailureKind::Hidden.with("The cluster uses ZooKeeper, not KRaft")),
@@ -235,7 +247,8 @@ impl Brokers {
     ) -> broker::Brokers {
         let active = image.brokers().values().filter(|broker| broker.is_active());
         let attempts = active.filter_map(|broker| {
-            let (pool, to) = (Arc::clone(pool), pool.target(broker));
+            let pool = Arc::clone(pool);
+            let to = pool.target(broker);
             let has_failed = !to.has_address()
                 || matches!(self.settings.get(&broker.id)?, Err(Reason::Failed(_)));
             Some(async move {
@@ -244,6 +257,7 @@ impl Brokers {
                 (to.id.0, facts)
             })
         });
+
         JoinSet::from_iter(attempts)
             .join_all()
             .await
@@ -251,7 +265,7 @@ impl Brokers {
             .collect()
     }
 
-    /// The defaults for topics, of the brokers that tell them.
+    /// The defaults for topics, of the brokers that report them.
     pub(crate) async fn topic_defaults(&self, settings: &PeerSettings) -> ReportedDefaults {
         let pool = Arc::new(Pool::once(settings.clone(), self.cluster_id.clone(), None));
         let answers = at_each(listed(&self.addresses), |to| {
@@ -273,14 +287,16 @@ impl Brokers {
         defaults
     }
 
-    /// Also returns a warning if a broker does not tell.
+    /// Queries the disk space of the brokers. Also returns a warning if a broker does not report
+    /// it.
     pub(crate) async fn space(
         &self,
         settings: &PeerSettings,
         image: &Image,
         warn_percent: i64,
     ) -> (Space, Option<String>) {
-        let (mut space, mut failures) = (Space::default(), BTreeMap::new());
+        let mut space = Space::default();
+        let mut failures = BTreeMap::new();
         let pool = Arc::new(Pool::once(settings.clone(), self.cluster_id.clone(), None));
         for some in listed(&self.addresses).chunks(PARALLEL) {
             let query = |to| {
@@ -297,7 +313,9 @@ impl Brokers {
                 }
             }
         }
-        let (total, ids) = (failures.len(), Vec::from_iter(failures.keys()));
+
+        let total = failures.len();
+        let ids = Vec::from_iter(failures.keys());
         let warning = failures.values().next().map(|why| {
             format!(
                 "The free space of {} {} is unknown: {why}.",
@@ -341,7 +359,8 @@ impl Brokers {
     }
 }
 
-/// The brokers' settings come first, because DescribeQuorum needs a leader.
+/// Finds the controllers' addresses. The brokers' configs come first, because DescribeQuorum needs
+/// a leader.
 async fn controllers(
     broker: &mut Connection,
     all: &BTreeMap<NodeId, Result<Layers, Reason>>,

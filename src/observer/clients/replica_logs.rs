@@ -17,13 +17,14 @@ use tokio::time::{Instant, sleep};
 
 use crate::observer::clients::brokers::PARALLEL;
 
-/// Limit of partitions in one query.
+/// The maximum number of partitions in one query.
 const PARTITIONS_MAX: usize = 2_000;
-/// A broker opens its ports after its unfencing, and gets the metadata later than this process.
+/// How long failed queries are retried. A broker opens its ports after its unfencing, and gets the
+/// metadata later than this process.
 const RETRY_TIME: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
-/// By topic, partition and broker.
+/// The answers about the replicas' logs, by topic, partition and broker.
 pub(crate) type Answers = BTreeMap<(Uuid, PartitionId, i32), Answer>;
 
 /// Which listener of the brokers gets the queries.
@@ -33,7 +34,8 @@ pub(crate) enum Listener<'a> {
 }
 
 impl<'a> Listener<'a> {
-    /// The one with the addresses that a bootstrap broker has listed. That list may be outdated.
+    /// The listener with the addresses that a bootstrap broker has listed. That list may be
+    /// outdated.
     pub(crate) fn with(image: &'a Image, listed: &BTreeMap<NodeId, HostPort>) -> Option<Self> {
         listed.iter().find_map(|(id, address)| {
             let mut endpoints = image.broker(*id)?.endpoints.iter();
@@ -43,7 +45,7 @@ impl<'a> Listener<'a> {
         })
     }
 
-    /// The first one with the protocol of this client.
+    /// The first listener with the security protocol of this client.
     pub(crate) const fn first_for(settings: &PeerSettings) -> Self {
         Self::First(settings.protocol())
     }
@@ -61,8 +63,10 @@ impl<'a> Listener<'a> {
 }
 
 fn address_of(endpoint: &Endpoint) -> HostPort {
-    let (host, port) = (endpoint.host.clone(), endpoint.port);
-    HostPort { host, port }
+    HostPort {
+        host: endpoint.host.clone(),
+        port: endpoint.port,
+    }
 }
 
 /// The active brokers of a cluster, and the way to them.
@@ -112,7 +116,9 @@ impl Brokers<'_> {
         for (id, partition) in queries {
             by_broker.entry(NodeId(id)).or_default().push(partition);
         }
-        let (mut answers, mut tasks) = (Answers::new(), JoinSet::new());
+
+        let mut answers = Answers::new();
+        let mut tasks = JoinSet::new();
         for (id, partitions) in by_broker {
             let Some(broker) = self.image.broker(id).filter(|broker| broker.is_active()) else {
                 continue;
@@ -129,21 +135,25 @@ impl Brokers<'_> {
             });
             tasks.spawn(of_broker(self.settings.clone(), id, to, partitions));
         }
+
         answers.extend(tasks.join_all().await.into_iter().flatten());
         answers
     }
 }
 
-/// Has an entry for each of `partitions`.
+/// Queries one broker. The result has an entry for each of `partitions`.
 async fn of_broker(
     settings: PeerSettings,
     NodeId(id): NodeId,
     mut recipient: anyhow::Result<Recipient>,
     partitions: Vec<QueriedPartition>,
 ) -> Answers {
-    let (mut answers, deadline) = (Answers::new(), Instant::now() + RETRY_TIME);
-    let (mut rest, mut size) = (&partitions[..], PARTITIONS_MAX);
+    let mut answers = Answers::new();
+    let deadline = Instant::now() + RETRY_TIME;
+    let mut rest = &partitions[..];
+    let mut size = PARTITIONS_MAX;
     let key = |partition: &QueriedPartition| (partition.topic_id, partition.index, id);
+
     while let (Ok(to), false) = (&recipient, rest.is_empty()) {
         let (some, later) = rest.split_at(size.min(rest.len()));
         let ends = log_ends::query(&settings, to, some).await;
@@ -169,6 +179,7 @@ async fn of_broker(
             Err(why) => recipient = Err(anyhow!("{why}")),
         }
     }
+
     if let Err(why) = recipient {
         let failure = std::iter::repeat(Err(format!("{why:#}").into()));
         answers.extend(rest.iter().map(key).zip(failure));

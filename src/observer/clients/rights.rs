@@ -1,5 +1,5 @@
-//! Which topics the login may describe. That evidence tells a hidden topic from a deleted one, and
-//! replaces the list of a broker that cannot give one.
+//! Which topics the principal may describe. That evidence tells a hidden topic from a deleted one,
+//! and replaces the list of a broker that cannot give one.
 
 use std::collections::BTreeSet;
 
@@ -8,18 +8,19 @@ use kraftd_shell::server::peer::{Connection, PeerError};
 
 /// No topic has this character, so no ACL for a real name or a longer prefix matches it.
 const INVALID: char = '?';
-/// In Kafka's protocol.
+/// The resource type of topics in Kafka's protocol.
 const TOPIC: i8 = 2;
 const PREFIXED: i8 = 4;
 const BATCH_MAX: usize = 500;
 
 /// Asks about `names` until the broker denies one. It logs each denial, so the requests grow from
-/// one name. Returns the names that the login may describe, and whether that is true of all.
+/// one name. Returns the names that the principal may describe, and whether that is true of all.
 pub(super) async fn allowed(
     connection: &mut Connection,
     mut names: &[String],
 ) -> Result<(Vec<String>, bool), PeerError> {
-    let (mut allowed, mut size) = (Vec::new(), 1);
+    let mut allowed = Vec::new();
+    let mut size = 1;
     while !names.is_empty() {
         let (some, rest) = names.split_at(size.min(names.len()));
         let denied = connection.list_denied(some).await?;
@@ -32,16 +33,19 @@ pub(super) async fn allowed(
     Ok((allowed, true))
 }
 
-/// An authorizer treats all names alike that match the same ACLs. So one name stands for each
-/// prefix, and one for the names without any. The visible topics need no question.
+/// The topic names to ask about. An authorizer treats all names alike that match the same ACLs. So
+/// one name stands for each prefix, and one for the names without any. The visible topics need no
+/// question.
 pub(super) fn samples(image: &Image) -> Vec<String> {
     let acls = image.acls().by_id().iter().map(|(id, acl)| acl.record(*id));
     let names = acls.filter(|acl| acl.resource_type == TOPIC).map(|acl| {
-        match acl.pattern_type == PREFIXED {
-            true => format!("{}{INVALID}", acl.resource_name),
-            false => acl.resource_name,
+        if acl.pattern_type == PREFIXED {
+            format!("{}{INVALID}", acl.resource_name)
+        } else {
+            acl.resource_name
         }
     });
+
     let unseen = names.filter(|name| name != "*" && image.topic_by_name(name).is_none());
     Vec::from_iter(BTreeSet::from_iter(unseen.chain([INVALID.to_string()])))
 }

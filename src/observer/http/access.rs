@@ -30,7 +30,7 @@ const LOGIN_TIME: Duration = Duration::from_secs(30);
 /// The delay of the response to a wrong password.
 const FAILURE_DELAY: Duration = Duration::from_millis(100);
 
-/// Metrics need the first permission; the metadata needs all.
+/// The permissions that routes need: metrics need the first, and the metadata needs all.
 const PERMISSIONS: [(Operation, Resource<'_>, &str); 3] = [
     (
         Operation::Describe,
@@ -52,11 +52,11 @@ const PERMISSIONS: [(Operation, Resource<'_>, &str); 3] = [
 /// The client of one connection.
 pub(super) struct Client {
     address: SocketAddr,
-    /// Set once it was allowed more than a health check.
+    /// Set once the client was allowed more than a health check.
     pub(super) is_admitted: AtomicBool,
-    /// The last accepted header, and the time of its check.
+    /// The last accepted `Authorization` header, and the time of its check.
     login: Mutex<Option<(HeaderValue, Instant)>>,
-    /// The user of its certificate.
+    /// The user that the client's certificate names.
     certified: OnceLock<String>,
 }
 
@@ -70,7 +70,8 @@ impl Client {
         }
     }
 
-    /// Takes the result of the handshake, which is anonymous unless a certificate is a login.
+    /// Stores the principal from the TLS handshake, which is anonymous unless a certificate
+    /// authenticates the client.
     pub(super) fn certify(&self, principal: Principal) {
         if principal != Principal::default() {
             self.certified.get_or_init(|| principal.name);
@@ -98,7 +99,8 @@ impl Access {
         }
     }
 
-    /// Browsers always send the header; load balancers that check with HTTP/1.0 do not.
+    /// Checks the `Host` header. Browsers always send it; load balancers that check with HTTP/1.0
+    /// do not.
     pub(super) fn check_host(&self, headers: &HeaderMap) -> Result<(), Error> {
         let mut hosts = headers
             .get_all(HOST)
@@ -172,7 +174,7 @@ impl Access {
         Ok(())
     }
 
-    /// Returns the name of the user.
+    /// Checks the password of basic authentication, and returns the name of the user.
     async fn log_in(
         &self,
         headers: &HeaderMap,
@@ -185,6 +187,7 @@ impl Access {
         };
         let header = headers.get(AUTHORIZATION).ok_or_else(rejected)?;
         let (user, password) = parse_basic(header).ok_or_else(rejected)?;
+
         let mut last = client.login.lock().await;
         // Removed first, so that a connection gets only one fast comparison.
         let known = last.take().filter(|(known, _)| known == header);
@@ -195,10 +198,15 @@ impl Access {
             *last = known;
             return Ok(user);
         }
-        let (guesses, is_guess) = (Arc::clone(&self.guesses), known.is_none());
+
+        let guesses = Arc::clone(&self.guesses);
+        let is_guess = known.is_none();
         let pair = guesses.pair(client.address.ip(), &user);
-        let (name, is_plain) = (user.clone(), self.security.accepts_plain(&user, &password));
-        let (warnings, address) = (Arc::clone(&self.warnings), client.address);
+        let name = user.clone();
+        let is_plain = self.security.accepts_plain(&user, &password);
+        let warnings = Arc::clone(&self.warnings);
+        let address = client.address;
+
         // Every attempt takes the time of a hash, and is logged even if the client disconnects.
         let check = move || {
             // On the only worker, so that parallel requests get no further attempts.
@@ -215,6 +223,7 @@ impl Access {
             }
             Ok::<_, Error>(is_valid)
         };
+
         if self.logins.run(check).await?? {
             *last = Some((header.clone(), Instant::now()));
             return Ok(user);
@@ -224,7 +233,8 @@ impl Access {
     }
 }
 
-/// Other web pages may link here, but not make a browser send requests in the background.
+/// Rejects cross-site requests: other web pages may link here, but not make a browser send requests
+/// in the background.
 pub(super) fn check_site(headers: &HeaderMap) -> Result<(), Error> {
     let has = |name, value: &str| headers.get(name).is_some_and(|it| it == value);
     if has("sec-fetch-site", "cross-site") && !has("sec-fetch-dest", "document") {

@@ -27,19 +27,21 @@ fn probe(body: &Value) -> Response {
     }
 }
 
-/// `/livez`. `reader` is `None` while the node starts.
+/// The response of `/livez`. `reader` is `None` while the node starts.
 pub(super) fn live(reader: Option<&Reader>) -> Response {
     let status = reader.map(|it| it.live.status_now());
     let reason = status.and_then(|(status, now)| health::why_not_live(&status, now));
     probe(&json!({"live": reason.is_none(), "reason": reason}))
 }
 
-/// `/readyz`. `reader` is `None` while the node starts, and `starting` is the reason then.
+/// The response of `/readyz`. `reader` is `None` while the node starts, and `starting` is the
+/// reason then.
 pub(super) fn ready(reader: Option<&Reader>, starting: String) -> Response {
     let (state, reason) = match reader {
         None => ("starting".to_owned(), Some(starting)),
         Some(Reader { live, .. }) => {
-            let ((status, now), end) = (live.status_now(), Provenance::of(&live.published()));
+            let (status, now) = live.status_now();
+            let end = Provenance::of(&live.published());
             (
                 status.role.to_string(),
                 health::why_not_ready(&status, end.applied(), now),
@@ -49,7 +51,7 @@ pub(super) fn ready(reader: Option<&Reader>, starting: String) -> Response {
     probe(&json!({"ready": reason.is_none(), "state": state, "reason": reason}))
 }
 
-/// `/api/v1/status`
+/// The response of `/api/v1/status`.
 pub(super) fn status(
     facts: &Facts,
     live: &Live,
@@ -88,7 +90,7 @@ pub(super) fn status(
     })
 }
 
-/// `/api/v1/quorum`
+/// The document of `/api/v1/quorum`.
 pub(super) fn quorum(status: &Status) -> Value {
     let replicas = |all: &[Replica]| Value::from_iter(all.iter().map(|it| replica(status, it)));
     let election = status.last_election.map(

@@ -19,7 +19,7 @@ use super::workers::Workers;
 use crate::observer::source::live::Live;
 
 const POLL: Duration = Duration::from_millis(25);
-/// A follower gets a report every second, and a proof needs up to four.
+/// The time limit of a proof. A follower gets a report every second, and a proof needs up to four.
 const PROOF_MS_MAX: u64 = 6_000;
 
 const RENEWAL_TIME: Duration = Duration::from_secs(30);
@@ -74,21 +74,22 @@ pub(super) async fn prove(live: &Live, start: Instant, stops_voter: bool) -> Quo
             sleep(POLL).await;
         }
     };
+
     if live.status().brokers.is_some() {
         let (closed, mut report) = tokio::join!(closed, reports);
         // The metadata and the answers of the brokers must be newer than the proof.
         let renewal = timeout(RENEWAL_TIME, live.source().renew_after(Instant::now())).await;
         let last = live.quorum_facts(&live.status()).quorum;
         report.unproven.extend(closed);
-        let leader = last
-            .leader
-            .filter(|_| renewal.is_ok() && report.leader == last.leader);
+        let is_confirmed = renewal.is_ok() && report.leader == last.leader;
+        let leader = if is_confirmed { last.leader } else { None };
         return QuorumView {
             leader,
             unproven: report.unproven,
             ..last
         };
     }
+
     let views = async {
         let renewal = timeout(
             Duration::from_millis(PROOF_MS_MAX),
@@ -97,6 +98,7 @@ pub(super) async fn prove(live: &Live, start: Instant, stops_voter: bool) -> Quo
         !stops_voter || renewal.await.is_ok()
     };
     let (closed, mut report, are_fresh) = tokio::join!(closed, reports, views);
+
     let facts = live.quorum_facts(&live.status());
     // Behind a port-forward, only the leader answers. Its report then counts, as for the command.
     let is_outside = live.status().only_observes && facts.controllers().views.len() == 1;
@@ -110,6 +112,7 @@ pub(super) async fn prove(live: &Live, start: Instant, stops_voter: bool) -> Quo
             report.unproven.insert(voter.key.id);
         }
     }
+
     report.unproven.extend(closed);
     report
 }

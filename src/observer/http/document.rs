@@ -7,11 +7,13 @@ use kraftd_core::types::Offset;
 use super::response::{self, Error, JSON, Response};
 use super::workers::Workers;
 
-/// A larger document is written while the client reads it.
+/// The maximum size of a document that is sent whole. A larger one is written while the client
+/// reads it.
 const WHOLE_BYTES_MAX: usize = 1024 * 1024;
 const CHUNK_BYTES: usize = 32 * 1024;
 
-/// Blocks, but not for the client.
+/// Responds with the document that `write` produces. Blocks while it is produced, but never waits
+/// for the client.
 pub(super) fn respond(
     downloads: &Workers,
     write: impl Fn(&mut dyn Write) -> io::Result<()> + Send + 'static,

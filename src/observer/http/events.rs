@@ -98,10 +98,12 @@ pub(super) fn refreshes(live: Arc<Live>) -> Response {
     tokio::spawn(async move {
         let state = || (live.recent().last(), live.status().leader);
         while !live.recent().is_closed() {
-            let (shown, sent) = (state(), Instant::now());
+            let shown = state();
+            let sent = Instant::now();
             if out.send("retry: 1000\ndata: refresh\n\n").await.is_err() {
                 return;
             }
+
             sleep(REFRESH_MIN).await;
             while state() == shown && sent.elapsed() < REFRESH_MAX {
                 sleep(REFRESH_MIN).await;

@@ -24,7 +24,7 @@ pub(super) struct Facts {
 }
 
 impl Facts {
-    /// `kraftd` or `Java`.
+    /// What the controller `id` runs: `kraftd` or `Java`.
     pub(super) fn implementation(&self, id: NodeId) -> Option<&'static str> {
         let is_kraftd = *self.status.is_kraftd.get(&id)?;
         Some(if is_kraftd { "kraftd" } else { "Java" })
@@ -35,15 +35,23 @@ impl Facts {
         ChangeLog::of_node(live.recent(), self.status.started).recent(&self.seen, scope)
     }
 
-    /// What the question leaves open comes from this node's authorizer.
+    /// Answers a question about access. What it leaves open comes from this node's authorizer.
     pub(super) fn answer(&self, settings: &Settings, mut question: Question<'_>) -> Answer {
         let is_open = question.super_users.is_none() || question.allows_without_acl.is_none();
-        let own = settings.authorizer.as_ref().filter(|_| is_open);
+        let own = if is_open {
+            settings.authorizer.as_ref()
+        } else {
+            None
+        };
         if let Some(rules) = own {
-            let (users, default) = (&mut question.super_users, &mut question.allows_without_acl);
-            users.get_or_insert_with(|| rules.super_users.clone());
-            default.get_or_insert(rules.allow_everyone_if_no_acl_found);
+            question
+                .super_users
+                .get_or_insert_with(|| rules.super_users.clone());
+            question
+                .allows_without_acl
+                .get_or_insert(rules.allow_everyone_if_no_acl_found);
         }
+
         let mut answer = self.seen.access(&question);
         let note = "Assumed: the nodes that authorize the request have this node's super.users and \
                     allow.everyone.if.no.acl.found (override with the parameters super-users and \

@@ -12,11 +12,12 @@ use tokio::time::Instant;
 
 use super::response::Error;
 
-/// So many wrong passwords need no pause between them.
+/// The number of wrong passwords that need no backoff between them.
 const BURST: u32 = 10;
 /// One wrong password is forgotten in this time.
 const PAUSE: Duration = Duration::from_secs(60);
-/// Beyond this number, the pair with the fewest wrong passwords is forgotten.
+/// The maximum number of pairs of an address and a user. Beyond it, the pair with the fewest wrong
+/// passwords is forgotten.
 const PAIRS_MAX: usize = 10_000;
 
 #[derive(Default)]
@@ -27,7 +28,8 @@ pub(super) struct Guesses {
 }
 
 impl Guesses {
-    /// One IPv6 host can use all addresses of its /64 network.
+    /// The key for an address and a user. It ignores the lower half of an IPv6 address, because one
+    /// host can use all addresses of its /64 network.
     pub(super) fn pair(&self, address: IpAddr, user: &str) -> u64 {
         match address.to_canonical() {
             IpAddr::V4(it) => self.hasher.hash_one((it, user)),

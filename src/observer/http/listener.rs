@@ -23,9 +23,9 @@ use super::response::STREAM_TIME_MAX;
 use super::routes::Service;
 use super::settings::Address;
 
-/// The size of a request line with its headers.
+/// The maximum size of a request line with its headers.
 const HEAD_BYTES_MAX: usize = 32 * 1024;
-/// The time for a TLS handshake, and for the next request.
+/// The time limit for a TLS handshake, and for the next request.
 const HEAD_TIME_MAX: Duration = Duration::from_secs(20);
 /// After this time a connection accepts no more requests.
 const CONNECTION_TIME_MAX: Duration = Duration::from_secs(300);
@@ -57,6 +57,7 @@ pub(super) async fn run(socket: TcpListener, service: Arc<Service>) {
             sleep(ACCEPT_RETRY).await;
             continue;
         };
+
         open.retain(|(_, task)| !task.is_finished());
         if open.len() >= max {
             // The newest clients have had no time for a request.
@@ -67,7 +68,9 @@ pub(super) async fn run(socket: TcpListener, service: Arc<Service>) {
             // Its descriptor is free only when the task has ended.
             let _ = task.await;
         }
-        let (service, client) = (Arc::clone(&service), Arc::new(Client::new(address)));
+
+        let service = Arc::clone(&service);
+        let client = Arc::new(Client::new(address));
         let known = Arc::clone(&client);
         let task = tokio::spawn(async move {
             if let Err(reason) = serve(tcp, &client, &service).await {

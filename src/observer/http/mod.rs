@@ -46,7 +46,7 @@ pub use self::substitute::{Shown, Substitute};
 
 /// The running HTTP server. Dropping it closes all connections.
 pub struct Server {
-    /// `None` only while it is dropped.
+    /// The server's tokio runtime; `None` only while the server is dropped.
     runtime: Option<Runtime>,
     service: Arc<Service>,
     maintenance: ArcSwapOption<AbortHandle>,
@@ -60,13 +60,15 @@ pub struct Server {
 pub fn start(settings: Settings, security: Security) -> anyhow::Result<Server> {
     let address = settings.address.clone();
     let describe = |error| {
-        let (host, port) = (&address.host, address.port);
+        let host = &address.host;
+        let port = address.port;
         anyhow!(
             "Cannot open HTTP on {host}:{port} ({error}). Stop any node that is still running \
              there, or set another address with --http or kraftd.http.listener. Either one also \
              overrides the port of a metrics exporter"
         )
     };
+
     let mut builder = Builder::new_multi_thread();
     builder.worker_threads(1).thread_name("kraftd-http");
     let runtime = builder.enable_all().build().map_err(describe)?;
@@ -76,6 +78,7 @@ pub fn start(settings: Settings, security: Security) -> anyhow::Result<Server> {
         service: Arc::new(Service::new(Access::new(settings, security))),
         maintenance: ArcSwapOption::empty(),
     };
+
     let _context = handle.enter();
     let socket = listener::bind(&address).map_err(describe)?;
     let bound = socket.local_addr().map_err(describe)?;

@@ -8,7 +8,7 @@ use super::facts::Facts;
 use super::query::Query;
 use super::response::{self, Error, Response};
 
-/// The flags of the command; the first six name the resource.
+/// The query parameters, which are the flags of `kraftd access`; the first six name the resource.
 pub(super) const PARAMETERS: [&str; 13] = [
     "topic",
     "group",

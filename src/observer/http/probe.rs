@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::settings::Address;
 
-/// For the connection, and again for the response.
+/// The timeout for the connection, and again for the response.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A request to a health check.
@@ -21,7 +21,8 @@ pub struct Probe {
 }
 
 impl Probe {
-    /// `listener` has the form of `kraftd.http.listener`; `settings` has the `ssl.*` keys.
+    /// Prepares the request. `listener` has the form of `kraftd.http.listener`; `settings` has the
+    /// `ssl.*` configs.
     pub fn new(
         listener: &str,
         path: &str,
@@ -47,11 +48,12 @@ impl Probe {
     #[must_use]
     pub fn address(listener: &str) -> Option<(HostPort, bool)> {
         let address = Address::parse(listener)?;
-        let (host, port) = (reachable(&address.host), address.port);
+        let host = reachable(&address.host);
+        let port = address.port;
         Some((HostPort { host, port }, address.is_https))
     }
 
-    /// The JSON document of the response.
+    /// Sends the request, and returns the JSON document of the response.
     pub fn send(&self) -> anyhow::Result<Value> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -72,7 +74,7 @@ impl Probe {
     }
 }
 
-/// Loopback in place of every address.
+/// The host to connect to: loopback if the listener binds every address.
 fn reachable(host: &str) -> String {
     let host = match host {
         "" | "0.0.0.0" => "127.0.0.1",

@@ -6,7 +6,7 @@ use kraftd_core::types::quote;
 
 use super::response::Error;
 
-/// The length of one value. The page repeats values in its links.
+/// The maximum length of one value. The page repeats values in its links.
 const VALUE_BYTES_MAX: usize = 512;
 
 /// Parameters by name. An empty value, as forms send it, is not set.
@@ -14,12 +14,14 @@ const VALUE_BYTES_MAX: usize = 512;
 pub(super) struct Query(BTreeMap<String, String>);
 
 impl Query {
-    /// Rejects names other than `known`: a misspelled `at` must not return the current state.
+    /// Parses a query string. Rejects names other than `known`: a misspelled `at` must not return
+    /// the current state.
     pub(super) fn parse(text: Option<&str>, known: &[&str]) -> Result<Self, Error> {
         let mut query = Self::default();
         for (name, value) in form_urlencoded::parse(text.unwrap_or_default().as_bytes()) {
             if !known.contains(&&*name) {
-                let (name, known) = (quote(&name), known.join(", "));
+                let name = quote(&name);
+                let known = known.join(", ");
                 let message = format!("Unknown parameter '{name}'; this route accepts [{known}].");
                 return Err(Error::invalid(message));
             }
@@ -36,7 +38,7 @@ impl Query {
         self.0.get(name).map(String::as_str)
     }
 
-    /// The value as `parse` reads it.
+    /// The value of a parameter, as `parse` reads it.
     pub(super) fn read<T, E: std::fmt::Display>(
         &self,
         name: &str,
@@ -54,7 +56,7 @@ impl Query {
         copy
     }
 
-    /// In the order of links, which starts with `view`.
+    /// The names and values in the order that links use, which starts with `view`.
     pub(super) fn pairs(&self) -> impl Iterator<Item = (&String, &String)> {
         self.0.iter().rev()
     }

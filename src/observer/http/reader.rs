@@ -32,33 +32,37 @@ use crate::observer::tree::{Provenance, View};
 
 /// How often the counts are updated without a request.
 const PERIOD: Duration = Duration::from_secs(10);
-/// Lets requests in between two parts of a long log.
+/// The interval between two parts of a long log, which lets requests in.
 const PAUSE: Duration = Duration::from_millis(10);
-/// A burst changes at least one in so many partitions. Up to there, an old image costs little.
+/// A burst has at least one change for this number of partitions. Up to there, an old image costs
+/// little.
 const PARTITIONS_PER_CHANGE: usize = 100;
-/// Fewer records are cheap in any cluster, so its graphs get each of them.
+/// The minimum number of records in a burst. Fewer are cheap in any cluster, so its graphs get each
+/// of them.
 const BURST_RECORDS_MIN: usize = 5_000;
 /// A burst continues while each step of this time has at least [`BUSY_RECORDS`].
 const BURST_STEP: Duration = Duration::from_millis(100);
 const BUSY_RECORDS: i64 = 100;
-/// Shorter pauses, such as those between the phases of a broker's restart, do not end a burst.
+/// The quiet time that ends a burst. Shorter gaps, such as those between the phases of a broker's
+/// restart, do not end it.
 const CALM_TIME: Duration = Duration::from_secs(1);
 /// How long an earlier state stays in memory after its last use.
 const PAST_TIME: Duration = Duration::from_secs(60);
 /// How long a step in the background reads the log for the series.
 const SERIES_TIME: Duration = Duration::from_millis(20);
-/// How long a request does so.
+/// How long a request reads the log for the series.
 const REQUEST_SERIES_TIME: Duration = Duration::from_millis(5);
 /// The shortest interval between two diagnoses in the background.
 const DIAGNOSIS_INTERVAL: Duration = Duration::from_secs(2);
-/// In a large cluster, the interval is so many times as long as a diagnosis.
+/// In a large cluster, the interval between two diagnoses is this multiple of the time that one
+/// takes.
 const DIAGNOSIS_BACKOFF: u32 = 50;
 
 /// What HTTP reads of a node.
 pub struct Sources {
-    /// Its metadata, status and changes.
+    /// The node's metadata, status and changes.
     pub live: Arc<Live>,
-    /// Its defaults and the rules of its authorizer.
+    /// The node's defaults and the rules of its authorizer.
     pub settings: Arc<controller::Settings>,
 }
 
@@ -87,9 +91,9 @@ pub(super) struct Reader {
     /// The earlier state that was used last, and when.
     past: Mutex<Option<(At, Metadata, Instant)>>,
     series_follower: Mutex<SeriesFollower>,
-    /// The follower's last result, for which no request waits.
+    /// The series as the log follower last computed it, so that no request waits for it.
     series: ArcSwap<Series>,
-    /// A request has found the series behind the log.
+    /// Notified when a request has found the series behind the log.
     series_wanted: Notify,
     /// Extends the series to the log from before the node's start.
     pub(super) older_series: OnDemand,
@@ -102,12 +106,13 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns `None` after a panic, which has been logged. The next step may succeed.
+/// Runs `step`, and returns `None` after a panic, which has been logged. The next step may succeed.
 fn survive<T>(step: impl FnOnce() -> T) -> Option<T> {
     catch_unwind(AssertUnwindSafe(step)).ok()
 }
 
-/// The counts keep their image, and a start or a gap may still change every partition.
+/// Whether the image is stable enough to count. The counts keep their image, and a start or a gap
+/// may still change every partition.
 fn is_settled(published: &Published) -> bool {
     published.is_current && !gap::is_unfinished(&published.image)
 }
@@ -144,7 +149,7 @@ impl Reader {
         }
     }
 
-    /// Adds all else that this node knows now.
+    /// Builds an observation from `metadata` and all else that this node knows now.
     pub(super) fn observe(
         &self,
         metadata: Metadata,
@@ -210,8 +215,9 @@ impl Reader {
         has_more_timeline || has_more_series
     }
 
-    /// During a burst, an old image soon shares no memory with the node's, and a comparison of the
-    /// two takes longer than a new count. Only the timeline follows the records then.
+    /// Releases the images that the reader keeps. During a burst, an old image soon shares no
+    /// memory with the node's, and a comparison of the two takes longer than a new count. Only the
+    /// timeline follows the records then.
     fn release_images(&self) {
         let published = self.live.published();
         let (_, now) = self.live.status_now();
@@ -283,7 +289,8 @@ impl Reader {
         }
     }
 
-    /// Requests are too rare to show that a problem comes and goes, so the node looks itself.
+    /// Diagnoses the cluster periodically. Requests are too rare to show that a problem comes and
+    /// goes.
     async fn maintain_recurrences(&self, acceptance: &Acceptance) {
         let mut interval = DIAGNOSIS_INTERVAL;
         loop {
@@ -296,7 +303,7 @@ impl Reader {
         }
     }
 
-    /// Returns how long the diagnosis has taken.
+    /// Diagnoses the cluster and records its problems. Returns how long the diagnosis has taken.
     fn note_problems(&self, acceptance: &Acceptance) -> Duration {
         if !is_settled(&self.live.published()) {
             return Duration::ZERO;

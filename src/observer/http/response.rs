@@ -14,7 +14,7 @@ use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout_at};
 
 pub(super) const JSON: &str = "application/json";
-/// How long a response may take. Clients of events then reconnect, which checks their login again.
+/// How long a response may take. Clients of events then reconnect, which authenticates them again.
 pub(super) const STREAM_TIME_MAX: Duration = Duration::from_secs(300);
 /// How long a client may take to read one chunk of a stream.
 const CHUNK_TIME_MAX: Duration = Duration::from_secs(20);
@@ -141,7 +141,8 @@ pub(super) struct Chunks {
 }
 
 impl Chunks {
-    /// Fails if the client has disconnected or is too slow, and after [`STREAM_TIME_MAX`].
+    /// Sends a chunk. Fails if the client has disconnected or is too slow, and after
+    /// [`STREAM_TIME_MAX`].
     pub(super) async fn send(&mut self, chunk: impl Into<Bytes>) -> io::Result<()> {
         let now = Instant::now();
         if now > self.deadline {
@@ -157,7 +158,7 @@ impl Chunks {
     }
 }
 
-/// For blocking threads.
+/// Lets blocking threads write the body.
 impl Write for Chunks {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         Handle::current().block_on(self.send(bytes.to_vec()))?;

@@ -26,10 +26,10 @@ use super::{api, can_stop, document, events, metrics, page, permission};
 use crate::observer::source::past::{parse_after, parse_at};
 use crate::observer::tree::json;
 
-/// The search for similar names takes time for each byte of a selector.
+/// The maximum length of a selector. The search for similar names takes time for each of its bytes.
 const SELECTOR_BYTES_MAX: usize = 1024;
 
-/// Their documents have the offsets of the metadata log.
+/// The routes whose documents have offsets of the metadata log, so that they need that log.
 const LOG_ROUTES: [&str; 3] = ["/api/v1/changes", "/api/v1/diff", "/api/v1/image"];
 const NEEDS_LOG: &str = "This route needs the metadata log, which only the controllers serve.";
 
@@ -39,9 +39,10 @@ const HIDDEN: &str = "it is waiting for the cluster; its server log has the deta
 /// What all connections share.
 pub(super) struct Service {
     pub(super) access: Access,
-    /// Set once the node is loaded.
+    /// The reader of the node's metadata; set once the node is loaded.
     pub(super) reader: ArcSwapOption<Reader>,
-    /// Set while the node cannot follow the log, and has a view from the brokers.
+    /// The reader of the brokers' view; set while the node cannot follow the log, and has such a
+    /// view.
     pub(super) substitute: ArcSwapOption<Reader>,
     /// Why an observer has no metadata yet, without a full stop.
     pub(super) obstacle: ArcSwapOption<String>,
@@ -49,7 +50,7 @@ pub(super) struct Service {
     pages: Workers,
     images: Workers,
     downloads: Workers,
-    /// For all requests with an offset or time: each holds whole images until it ends.
+    /// The workers for all requests with an offset or time: each holds whole images until it ends.
     replays: Workers,
 }
 
@@ -69,7 +70,8 @@ impl Service {
     }
 
     pub(super) async fn respond(&self, request: &Parts, client: &Client) -> Response {
-        let (path, headers) = (request.uri.path(), &request.headers);
+        let path = request.uri.path();
+        let headers = &request.headers;
         let is_stream = matches!(path, "/api/v1/changes" | "/page/events");
         match self.admit(request, client).await {
             Ok(response) => response,
@@ -79,7 +81,8 @@ impl Service {
         }
     }
 
-    /// No login can be checked yet, so only a node that is open to all names addresses and errors.
+    /// Why the node is not ready yet. No credentials can be checked yet, so only a node that is
+    /// open to all names addresses and errors.
     fn why_starting(&self) -> String {
         let obstacle = self.obstacle.load();
         match obstacle.as_deref() {
@@ -102,10 +105,12 @@ impl Service {
             let message = "Only GET and HEAD are supported: the HTTP API is read-only.";
             return Err(Error::new(StatusCode::METHOD_NOT_ALLOWED, message));
         }
-        // They have no data, and the page that reports a failure needs them.
+
+        // Assets have no data, and the page that reports a failure needs them.
         if let Some(asset) = page::asset(request.uri.path()) {
             return Ok(asset);
         }
+
         // The core thread publishes the first status.
         let own = self
             .reader
@@ -120,6 +125,7 @@ impl Service {
             _ => Level::All,
         };
         let reader = reader.ok_or_else(|| Error::unavailable(self.why_starting()))?;
+
         // Only the log has the SCRAM users.
         let own = own
             .as_ref()
@@ -135,12 +141,14 @@ impl Service {
             )
             .await?;
         client.is_admitted.store(true, Relaxed);
-        let reader = match LOG_ROUTES
+
+        let needs_log = LOG_ROUTES
             .iter()
-            .any(|route| request.uri.path().starts_with(route))
-        {
-            true => own.ok_or_else(|| Error::unavailable(NEEDS_LOG))?,
-            false => reader,
+            .any(|route| request.uri.path().starts_with(route));
+        let reader = if needs_log {
+            own.ok_or_else(|| Error::unavailable(NEEDS_LOG))?
+        } else {
+            reader
         };
         self.route(request, Arc::clone(reader)).await
     }
@@ -158,7 +166,9 @@ impl Service {
 
     async fn route(&self, request: &Parts, reader: Arc<Reader>) -> Result<Response, Error> {
         let query = |known| Query::parse(request.uri.query(), known);
-        let (live, facts) = (Arc::clone(&reader.live), self.facts(&reader));
+        let live = Arc::clone(&reader.live);
+        let facts = self.facts(&reader);
+
         match request.uri.path() {
             "/" => {
                 if live.status().log_end == Offset::ZERO && self.obstacle.load().is_some() {
@@ -236,8 +246,10 @@ impl Service {
         let own = self.access.settings.tls().map(|tls| (LISTENER, tls));
         let listeners = self.access.security.tls().chain(own);
         let ends = listeners.filter_map(|(name, tls)| Some((name.to_owned(), tls.expiry()?)));
-        let (certificates, reader) = (Vec::from_iter(ends), Arc::clone(reader));
+        let certificates = Vec::from_iter(ends);
+        let reader = Arc::clone(reader);
         let acceptance = Arc::clone(&self.access.settings.acceptance);
+
         move |metadata| {
             let (status, now) = reader.live.status_now();
             let mut seen = reader.observe(metadata, &status, now);
@@ -259,22 +271,28 @@ impl Service {
         }
     }
 
-    /// A yes needs a second answer, on evidence from after the question.
+    /// Responds to `/api/v1/can-stop`. A yes needs a second answer, on evidence from after the
+    /// question.
     async fn can_stop(&self, reader: &Arc<Reader>, query: &Query) -> Result<Response, Error> {
         // A request that waits holds no answer.
         let respond = |proven: Option<QuorumView>| {
-            let (facts, reader, query) = (self.facts(reader), Arc::clone(reader), query.clone());
+            let facts = self.facts(reader);
+            let reader = Arc::clone(reader);
+            let query = query.clone();
             let downloads = self.downloads.clone();
             self.images.run(move || {
-                let (mut facts, is_proven) = (facts(reader.now()), proven.is_some());
+                let mut facts = facts(reader.now());
+                let is_proven = proven.is_some();
                 facts.seen.cluster.quorum = proven.unwrap_or(facts.seen.cluster.quorum);
                 let answer = can_stop::answer(&facts, &query)?;
-                match answer.reply == Reply::Yes && !is_proven {
-                    true => Ok(Continue(answer.stops_voter(&facts.seen.cluster.quorum))),
-                    false => can_stop::respond(answer, &downloads).map(Break),
+                if answer.reply == Reply::Yes && !is_proven {
+                    Ok(Continue(answer.stops_voter(&facts.seen.cluster.quorum)))
+                } else {
+                    can_stop::respond(answer, &downloads).map(Break)
                 }
             })
         };
+
         let start = tokio::time::Instant::now();
         let proven = match respond(None).await?? {
             Break(response) => return Ok(response),
@@ -313,11 +331,14 @@ impl Service {
     }
 
     async fn diff(&self, reader: Arc<Reader>, query: &Query) -> Result<Response, Error> {
-        let (from, to) = (query.read("from", parse_at)?, query.read("to", parse_at)?);
+        let from = query.read("from", parse_at)?;
+        let to = query.read("to", parse_at)?;
         from.ok_or_else(|| Error::invalid("'from' is missing: give an offset or a time."))?;
+
         let downloads = self.downloads.clone();
         let work = move || {
-            let (before, after) = (reader.at(from)?, reader.at(to)?);
+            let before = reader.at(from)?;
+            let after = reader.at(to)?;
             let offset = after.provenance.offset;
             let write = move |out: &mut dyn Write| before.changes_to(&after).write_json(out);
             Ok(document::up_to(

@@ -1,4 +1,4 @@
-//! The keys `kraftd.http.*`: where HTTP listens, and what it serves without a login.
+//! The configs `kraftd.http.*`: where HTTP listens, and what it serves without authentication.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
@@ -32,9 +32,9 @@ pub struct Settings {
     pub(super) anonymous: Level,
     pub(super) cluster_name: Option<String>,
     pub(super) acceptance: Arc<Acceptance>,
-    /// An observer may lack the cluster's configuration, so it assumes an authorizer.
+    /// The authorizer rules that an observer assumes, because it may lack the cluster's config.
     pub(super) assumed_rules: AuthorizerRules,
-    /// That of the JMX exporter whose JVM this process replaces.
+    /// The rule file of the JMX exporter whose JVM this process replaces.
     pub(super) rule_file: Option<Arc<RuleFile>>,
     hosts: Vec<String>,
     tls: Option<Tls>,
@@ -43,7 +43,7 @@ pub struct Settings {
 /// The value of `kraftd.http.listener`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Address {
-    /// Without brackets; empty for every address.
+    /// The host without brackets; empty for every address.
     pub(super) host: String,
     pub(super) port: u16,
     pub(super) is_https: bool,
@@ -89,7 +89,8 @@ impl Address {
     }
 }
 
-/// The plain `ssl.client.auth` never applies: probes and most browsers have no certificate.
+/// Loads the TLS configs of HTTPS. The plain `ssl.client.auth` never applies: probes and most
+/// browsers have no certificate.
 fn load_tls(scope: &Scope) -> Result<(Tls, Vec<Finding>), Vec<Finding>> {
     const KEY: &str = "ssl.client.auth";
     if !scope.global().boolean("kraftd.http.certificate.login") {
@@ -125,7 +126,8 @@ fn acceptance(global: &Scope) -> Result<Arc<Acceptance>, Vec<Finding>> {
     })
 }
 
-/// An agent counts only under the name `java`: `KAFKA_OPTS` may be meant for a broker.
+/// The rule file of a JMX exporter agent. An agent counts only if kraftd runs under the name
+/// `java`: `KAFKA_OPTS` may be meant for a broker.
 fn rule_file(findings: &mut Vec<Finding>) -> Option<Arc<RuleFile>> {
     jvm::command_line()?;
     let (file, warnings) = RuleFile::of(jvm::options())?;
@@ -184,7 +186,9 @@ impl Settings {
             let invalid = finding(Severity::Error, origin, "is not an address", fix);
             return Err(with_others(vec![invalid]));
         };
-        let (mut tls, mut findings) = (None, Vec::new());
+
+        let mut tls = None;
+        let mut findings = Vec::new();
         if address.is_https {
             let loaded = load_tls(&scope).map_err(|mut findings| {
                 let rule = "means HTTPS, which needs valid TLS configs";

@@ -13,7 +13,8 @@ pub struct Substitute {
     pub(super) runtime: Handle,
 }
 
-/// Dropping it returns to the node's own view, unless another view has replaced this one.
+/// The guard of a view from the brokers. Dropping it returns to the node's own view, unless another
+/// view has replaced this one.
 pub struct Shown {
     service: Arc<Service>,
     reader: Arc<Reader>,

@@ -44,7 +44,7 @@ impl Draft {
         Ok(())
     }
 
-    /// Returns a clause about a level that this release does not know.
+    /// Sets the feature levels. Returns a clause about a level that this release does not know.
     pub(super) fn set_features(&mut self, mut levels: BTreeMap<String, i16>) -> Option<String> {
         for (name, _) in self.image().features().iter() {
             levels.entry(name.to_owned()).or_default();
@@ -63,7 +63,8 @@ impl Draft {
         faults.map(|fault| format!("{fault:#}")).max()
     }
 
-    /// Without an endpoint, a known broker keeps its address and its rack.
+    /// Adds or updates a broker. Without an endpoint, a known broker keeps its address and its
+    /// rack.
     pub(super) fn set_broker(
         &mut self,
         id: NodeId,
@@ -71,10 +72,12 @@ impl Draft {
         endpoint: Option<Endpoint>,
         rack: Option<String>,
     ) -> anyhow::Result<()> {
-        let (broker_id, end_points) = (id.0, Vec::from_iter(endpoint));
+        let broker_id = id.0;
+        let end_points = Vec::from_iter(endpoint);
         let known = self.image().broker(id).filter(|known| {
             end_points.is_empty() || (known.endpoints == end_points && known.rack == rack)
         });
+
         match known {
             None => self.add(RegisterBrokerRecord {
                 broker_id,
@@ -165,7 +168,7 @@ impl Draft {
         }
     }
 
-    /// Makes `values` the only settings of the resource. Returns whether that changes any.
+    /// Makes `values` the only configs of the resource. Returns whether that changes any.
     pub(super) fn set_settings(
         &mut self,
         resource: &ConfigResource,
@@ -192,8 +195,8 @@ impl Draft {
         Ok(has_changed)
     }
 
-    /// Brokers do not tell the ids of ACLs, so each new ACL gets the next number. Returns whether
-    /// any has changed.
+    /// Replaces the ACLs, and returns whether any has changed. Brokers do not report the ids of
+    /// ACLs, so each new ACL gets the next number.
     pub(super) fn set_acls(
         &mut self,
         listed: Vec<AccessControlEntryRecord>,
@@ -234,8 +237,8 @@ impl Draft {
     }
 }
 
-/// A new leader may have joined the ISR between two readings. The ISR then changes first, because
-/// one record would look like an unclean election.
+/// The records that turn `old` into `new`. A new leader may have joined the ISR between two
+/// readings. The ISR then changes first, because one record would look like an unclean election.
 fn changes(old: Partition<'_>, new: &PartitionRecord) -> Vec<PartitionChangeRecord> {
     let differing = |old: &[i32], new: &[i32]| (old != new).then(|| new.to_vec());
     let nothing = PartitionChangeRecord {

@@ -1,5 +1,5 @@
-//! Finds the topics that the brokers hide from this login. DescribeLogDirs names all topics in the
-//! online directories of one broker.
+//! Finds the topics that the brokers hide from this principal. DescribeLogDirs names all topics in
+//! the online directories of one broker.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,7 +18,8 @@ use tokio::time::{Instant, timeout_at};
 use crate::observer::clients::rights;
 
 const PERIOD: Duration = Duration::from_secs(60);
-/// After a change: a broker deletes a topic a moment after the metadata has.
+/// The time until the next query after a change: a broker deletes a topic a moment after the
+/// metadata has.
 const SHORT_PERIOD: Duration = Duration::from_secs(5);
 
 struct List {
@@ -28,7 +29,7 @@ struct List {
 
 #[derive(Default)]
 struct Entry {
-    /// From the last answer.
+    /// The hidden topics in the broker's last answer.
     hidden: Option<BTreeSet<String>>,
     /// Why further topics may be hidden.
     gap: Option<Reason>,
@@ -36,7 +37,8 @@ struct Entry {
     cannot_list: bool,
     due: Option<Instant>,
     pause: Pause,
-    /// A hung disk blocks one of the broker's few threads for each query, so none is repeated.
+    /// The query that still waits for its response. A hung disk blocks one of the broker's few
+    /// threads for each query, so none is repeated.
     unanswered: Option<JoinHandle<Result<List, Reason>>>,
 }
 
@@ -57,7 +59,8 @@ impl HiddenTopics {
         is_urgent: bool,
         timeout: Duration,
     ) -> bool {
-        let (now, mut awaited) = (Instant::now(), Vec::new());
+        let now = Instant::now();
+        let mut awaited = Vec::new();
         self.brokers.retain(|id, _| image.broker(*id).is_some());
         for (id, broker) in image.brokers() {
             let entry = self.brokers.entry(*id).or_default();
@@ -75,6 +78,7 @@ impl HiddenTopics {
                 ));
             }
         }
+
         let mut has_news = false;
         for (id, mut query) in awaited {
             let entry = self.brokers.entry(id).or_default();
@@ -89,8 +93,8 @@ impl HiddenTopics {
         has_news
     }
 
-    /// Drops the names that the login may describe: a broker deletes the logs of a topic only after
-    /// its metadata. From the first denial on, all further names count as hidden.
+    /// Drops the names that the principal may describe: a broker deletes the logs of a topic only
+    /// after its metadata. From the first denial on, all further names count as hidden.
     pub(super) async fn confirm(&mut self, connection: &mut Connection) -> Result<(), PeerError> {
         let lists = self.brokers.values().flat_map(|entry| &entry.hidden);
         let mut names = BTreeSet::from_iter(lists.flatten().cloned());
@@ -120,7 +124,7 @@ impl HiddenTopics {
             .collect()
     }
 
-    /// A topic that has left the image is deleted, or hidden.
+    /// Adapts to a new image. A topic that has left the image is deleted, or hidden.
     pub(super) fn follow(&mut self, image: &Image, has_lost_topic: bool) {
         for entry in self.brokers.values_mut() {
             if let Some(names) = &mut entry.hidden {
@@ -158,7 +162,7 @@ impl HiddenTopics {
 }
 
 impl Entry {
-    /// Returns whether the list has a name that the last list lacked.
+    /// Stores the result of a query. Returns whether the list has a name that the last list lacked.
     fn learn(&mut self, result: Result<List, Reason>) -> bool {
         let is_known = |name| self.hidden.iter().any(|names| names.contains(name));
         let has_news = result

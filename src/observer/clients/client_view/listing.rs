@@ -11,9 +11,9 @@ use kraftd_shell::server::peer::{Cluster, Connection};
 
 use super::draft::Draft;
 
-/// The topics in one request.
+/// The maximum number of topics in one request.
 const BATCH: usize = 500;
-/// With more partitions, the response to Metadata is too large.
+/// With more partitions than this, the response to a Metadata request for all topics is too large.
 const WHOLE_LIST_MAX: usize = 140_000;
 
 pub(super) struct Listing<'a> {
@@ -28,7 +28,8 @@ pub(super) struct Listing<'a> {
 }
 
 impl Listing<'_> {
-    /// The brokers come first: the timeline then takes their changes for the cause.
+    /// Reads the brokers, then the partitions. In this order, the timeline takes the changes of the
+    /// brokers for the cause.
     pub(super) async fn read(mut self, protocol: SecurityProtocol) -> anyhow::Result<()> {
         self.read_brokers(protocol).await?;
         self.read_partitions().await?;
@@ -99,7 +100,7 @@ impl Listing<'_> {
         Ok(())
     }
 
-    /// Without `names`, of all topics.
+    /// Reads all pages of DescribeTopicPartitions for `names`; if that is empty, for all topics.
     async fn read_pages(&mut self, names: &[String]) -> anyhow::Result<()> {
         let mut from = None;
         loop {

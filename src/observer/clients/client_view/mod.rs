@@ -36,21 +36,23 @@ use self::reports::Reports;
 use self::settings::Settings;
 use super::rights;
 
-/// A broker learns of a commit with its next fetch, which can wait for 500 ms.
+/// How long to wait until a broker has the committed metadata. It learns of a commit with its next
+/// fetch, which can wait for 500 ms.
 const CATCH_UP_TIME: Duration = Duration::from_millis(1_500);
 const CATCH_UP_POLL: Duration = Duration::from_millis(150);
-/// The pauses between two listings grow with the cluster, so that their share of a broker's time
-/// stays the same.
+/// The shortest interval between two listings. The interval grows with the cluster, so that the
+/// listings' share of a broker's time stays the same.
 const LISTING_PAUSE: Duration = Duration::from_secs(2);
 const PAUSE_PER_PARTITION: Duration = Duration::from_micros(300);
 const SETTINGS_PAUSE: Duration = Duration::from_secs(30);
 const PAUSE_PER_TOPIC: Duration = Duration::from_millis(20);
 const PAUSE_PER_BROKER: Duration = Duration::from_millis(200);
-/// A cold broker needs seconds for its first long list.
+/// The timeout of a listing. A cold broker needs seconds for its first long list.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(15);
-/// For so long, a reading tries further brokers.
+/// How long one reading keeps trying further brokers.
 const ROUND_TIME: Duration = Duration::from_secs(15);
-/// The brokers that a report tries, and the listings while brokers come and go.
+/// How many brokers are asked for the leader's report, and how often a listing is tried while
+/// brokers come and go.
 const ATTEMPTS: usize = 3;
 
 /// How much a reading renews.
@@ -62,41 +64,44 @@ pub(crate) enum Depth {
 }
 
 pub(crate) struct ClientView {
-    /// A broker that has replicas, but is not listed, is fenced in this image.
+    /// The metadata as the brokers show it. A broker that has replicas, but is not listed, is
+    /// fenced in this image.
     pub(crate) image: Image,
     pub(crate) limits: BrokerView,
-    /// Empty until a broker has told it, unless the caller knew it.
+    /// The cluster id; empty until a broker has reported it, unless the caller knew it.
     pub(crate) cluster_id: String,
     /// If the caller sets a list, it gets the encoded records of each change of the image.
     pub(crate) records: Option<Vec<Vec<u8>>>,
-    /// The login has gained or lost the sight of something, so `records` has changes that no one
-    /// has made.
+    /// The principal has gained or lost the permission to see something, so `records` has changes
+    /// that no one has made.
     pub(crate) has_other_sight: bool,
     /// When the report in `limits` was requested.
     pub(crate) reported_at: Instant,
     settings: PeerSettings,
     bootstrap: Vec<HostPort>,
-    /// The first one gets the queries.
+    /// The addresses of the brokers. The first one gets the queries.
     addresses: VecDeque<HostPort>,
     connection: Option<Connection>,
     reports: Reports,
-    /// `None` until the id of the cluster is known.
+    /// The connections to the brokers; `None` until the id of the cluster is known.
     pool: Option<Arc<Pool>>,
     hidden: HiddenTopics,
     known_settings: Settings,
-    /// An authorizer that cannot list its rules makes the broker log each attempt.
+    /// The backoff for listing ACLs. An authorizer that cannot list its rules makes the broker log
+    /// each attempt.
     acls_pause: Pause,
     acls_due: Instant,
     /// The broker's metadata had reached this offset before the last listing.
     offset: i64,
-    /// A failed listing is too costly to repeat at each broker.
+    /// Whether the current attempt has begun a listing. A failed listing is too costly to repeat at
+    /// each broker.
     has_begun_listing: bool,
     listing_due: Instant,
     settings_due: Instant,
 }
 
 impl ClientView {
-    /// `bootstrap` must have an address.
+    /// Creates an empty view. `bootstrap` must have at least one address.
     pub(crate) fn new(
         settings: PeerSettings,
         bootstrap: Vec<HostPort>,
@@ -127,7 +132,7 @@ impl ClientView {
         }
     }
 
-    /// Only a new report of the leader.
+    /// Gets a new report of the quorum's leader, and renews nothing else.
     pub(crate) async fn report(&mut self) -> Option<Answer> {
         for _ in 0..ATTEMPTS {
             let address = &self.addresses[0];
@@ -148,11 +153,15 @@ impl ClientView {
         None
     }
 
-    /// Tries other brokers while the view is not current. After an error, the last image stays.
+    /// Renews the view, and tries other brokers while it is not current. After an error, the last
+    /// image stays.
     pub(crate) async fn renew(&mut self, depth: Depth) -> Result<(), Failure> {
-        let (mut answers, mut first_error, mut best) = (0, None, None);
+        let mut answers = 0;
+        let mut first_error = None;
+        let mut best = None;
         let deadline = Instant::now() + ROUND_TIME;
         self.limits.is_unanswered = true;
+
         // The first attempt may fail only because its connection is old.
         for _ in 0..=self.addresses.len() {
             match self.read(depth).await {
@@ -164,6 +173,7 @@ impl ClientView {
                     answers += usize::from(self.has_begun_listing);
                 }
             }
+
             // If two brokers lack a leader, the quorum is the likely cause.
             if answers >= 2 {
                 break;
@@ -173,6 +183,7 @@ impl ClientView {
                 break;
             }
         }
+
         if let Some(limits) = best {
             self.limits = limits;
             return Ok(());
@@ -256,7 +267,9 @@ impl ClientView {
             self.limits.without_list.clear();
             return Ok(());
         }
-        let (pool, timeout) = (self.pool(), self.settings.request_timeout);
+
+        let pool = self.pool();
+        let timeout = self.settings.request_timeout;
         let lists = self
             .hidden
             .renew(&pool, &self.image, depth == Depth::All, timeout);
@@ -265,7 +278,9 @@ impl ClientView {
             self.list(connection).await?;
         }
         self.hidden.confirm(connection).await?;
-        let (ids, limits) = (self.image.brokers().keys(), &mut self.limits);
+
+        let ids = self.image.brokers().keys();
+        let limits = &mut self.limits;
         limits.hidden_topics = ids.map(|id| (id.0, self.hidden.count(*id))).collect();
         limits.without_list = self.hidden.without_list();
         if limits.knows_acls && limits.may_describe_all.is_none() && !limits.without_list.is_empty()
@@ -348,8 +363,8 @@ impl ClientView {
         Ok(active)
     }
 
-    /// A listing consists of several responses, and counts only if no broker came or went between
-    /// them.
+    /// Lists all partitions. A listing consists of several responses, and counts only if no broker
+    /// came or went between them.
     async fn list_partitions(&mut self, connection: &mut Connection) -> anyhow::Result<Draft> {
         for _ in 0..ATTEMPTS {
             let mut draft = Draft::new(self.image.clone(), self.records.is_some());
@@ -380,7 +395,7 @@ impl ClientView {
         bail!("the list of brokers keeps changing")
     }
 
-    /// Returns whether the ACLs have changed; `None` if they are unknown.
+    /// Reads the ACLs into `draft`. Returns whether they have changed; `None` if they are unknown.
     async fn read_acls(&mut self, connection: &mut Connection, draft: &mut Draft) -> Option<bool> {
         if self.is_denied() || Instant::now() < self.acls_due {
             return None;
@@ -392,7 +407,8 @@ impl ClientView {
         draft.set_acls(listed.ok()?).ok()
     }
 
-    /// Whether a topic has entered or left the image only because the login's rights have changed.
+    /// Whether a topic has entered or left the image only because the principal's permissions have
+    /// changed.
     async fn has_other_topics(&self, connection: &mut Connection, next: &Image) -> bool {
         let is_revealed =
             |name: &str| self.hidden.was_hidden(name) && self.image.topic_by_name(name).is_none();
@@ -407,6 +423,7 @@ impl ClientView {
     async fn list(&mut self, connection: &mut Connection) -> anyhow::Result<()> {
         self.has_begun_listing = true;
         let mut draft = self.list_partitions(connection).await?;
+
         let are_settings_due = self.settings_due <= Instant::now();
         let topics = draft
             .image()
@@ -417,16 +434,19 @@ impl ClientView {
         settings
             .read_topics(connection, &mut draft, &topics)
             .await?;
+
         let has_started = |broker: &Arc<Broker>| {
             !broker.fenced && self.image.broker(broker.id).is_none_or(|old| old.fenced)
         };
         let lacks_answer = settings.min_isr.gap() == Some(&Reason::NotAsked);
         if are_settings_due || lacks_answer || draft.image().brokers().values().any(has_started) {
-            let (pool, limit) = (self.pool(), self.settings.request_timeout);
+            let pool = self.pool();
+            let limit = self.settings.request_timeout;
             settings
                 .read_defaults(connection, &pool, &mut draft, limit)
                 .await?;
         }
+
         if are_settings_due {
             let has_changed = self.read_acls(connection, &mut draft).await;
             settings.has_revealed |= has_changed == Some(true) && !self.limits.knows_acls;
@@ -438,6 +458,7 @@ impl ClientView {
                 + PAUSE_PER_BROKER.mul_f64(draft.image().brokers().len() as f64);
             self.settings_due = Instant::now() + pause.max(SETTINGS_PAUSE);
         }
+
         let pause = PAUSE_PER_PARTITION.mul_f64(draft.image().partition_count() as f64);
         self.listing_due = Instant::now() + pause.max(LISTING_PAUSE);
         self.has_other_sight |= std::mem::take(&mut settings.has_revealed)
@@ -447,6 +468,7 @@ impl ClientView {
             .topics_unordered()
             .any(|topic| draft.image().topic_by_id(topic.id()).is_none());
         self.hidden.follow(draft.image(), has_lost_topic);
+
         self.image = draft.image().clone();
         self.limits.topics_without_settings = settings.closed.len();
         self.limits.min_isr = settings.min_isr.clone();

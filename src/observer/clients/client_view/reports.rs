@@ -14,7 +14,7 @@ use kraftd_shell::server::peer::{Connection, PeerError};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
-/// Longer than a broker keeps the request.
+/// How long to wait for a report, which is longer than a broker keeps the request.
 const ANSWER_TIME: Duration = Duration::from_secs(70);
 
 type Query = JoinHandle<Result<(Connection, DescribeQuorumResponse), PeerError>>;
@@ -23,14 +23,14 @@ type Query = JoinHandle<Result<(Connection, DescribeQuorumResponse), PeerError>>
 pub(super) struct Reports {
     idle: Option<(HostPort, Connection)>,
     unanswered: BTreeMap<HostPort, Query>,
-    /// The controller logs each denial.
+    /// After a denial, no request is sent until this time, because the controller logs each denial.
     denied_until: Option<Instant>,
     pause: Pause,
 }
 
 impl Reports {
-    /// The leader has made the report after this call began. The outer error is that of the
-    /// connection.
+    /// Returns a report that the leader has made after this call began. The outer error is that of
+    /// the connection.
     pub(super) async fn next(
         &mut self,
         settings: &PeerSettings,

@@ -1,4 +1,4 @@
-//! Reads the settings of topics into a draft, each at the place where the brokers say it is set.
+//! Reads the configs of topics into a draft, each at the place where the brokers say it is set.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,14 +16,15 @@ use tokio::time::timeout;
 use super::draft::Draft;
 use crate::observer::clients::brokers::{MIN_ISR, at_each};
 
-/// The topics in one request. Each has about 35 keys.
+/// The maximum number of topics in one request. Each has about 35 configs.
 const BATCH: usize = 100;
 
 #[derive(Clone, Default)]
 pub(super) struct Settings {
-    /// The topics on which the login lacks DESCRIBE_CONFIGS.
+    /// The topics on which the principal lacks DESCRIBE_CONFIGS.
     pub(super) closed: BTreeSet<String>,
-    /// See [`kraftd_diagnosis::facts::broker_view::BrokerView::min_isr`].
+    /// The static `min.insync.replicas` of the brokers; see
+    /// [`kraftd_diagnosis::facts::broker_view::BrokerView::min_isr`].
     pub(super) min_isr: Fact<usize>,
     /// The cluster and the brokers whose dynamic values were read before.
     known: BTreeSet<ConfigResource>,
@@ -99,6 +100,7 @@ impl Settings {
         if question.topics.is_empty() {
             return Ok(());
         }
+
         let found = connection.list_topic_settings(&question).await;
         let Some(described) = found?.into_values().flatten().next() else {
             return Ok(());
@@ -108,9 +110,11 @@ impl Settings {
             ConfigResource::all_brokers(),
             set_at(Place::Cluster, &described),
         )?;
+
         let active = image.brokers().values().filter(|broker| !broker.fenced);
         let answers = at_each(active.map(|broker| pool.target(broker)).collect(), |to| {
-            let (pool, question) = (Arc::clone(pool), question.clone());
+            let pool = Arc::clone(pool);
+            let question = question.clone();
             async move {
                 let found = timeout(limit, pool.describe(&to, &question)).await;
                 let topics = found.unwrap_or(Err(Reason::Unanswered))?.topics;
@@ -121,7 +125,9 @@ impl Settings {
                     .ok_or(Reason::Unanswered)
             }
         });
-        let (mut highest, mut gap) = (min_isr_in_file(&described), None);
+
+        let mut highest = min_isr_in_file(&described);
+        let mut gap = None;
         for (id, answer) in answers.await {
             match answer {
                 Ok(own) => {
@@ -135,9 +141,12 @@ impl Settings {
                 Err(why) => gap = Some(why),
             }
         }
+
         // The silent broker may be the one that had the highest value.
-        let last = self.min_isr.value().copied().filter(|_| gap.is_some());
-        self.min_isr = match highest.max(last) {
+        if gap.is_some() {
+            highest = highest.max(self.min_isr.value().copied());
+        }
+        self.min_isr = match highest {
             Some(highest) => Fact::new(highest, gap),
             None => Fact::Missing(gap.unwrap_or(Reason::Unanswered)),
         };

@@ -10,7 +10,8 @@ use tokio::task::JoinSet;
 
 use super::view;
 
-/// More addresses than a quorum with all its former members has.
+/// The maximum number of addresses to read, which is more than a quorum with all its former members
+/// has.
 const ADDRESSES_MAX: usize = 128;
 
 /// Reads `bootstrap`, `known` and all controllers that they name. The answers are in this order.

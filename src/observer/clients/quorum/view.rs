@@ -18,7 +18,7 @@ const VOTERS: &str = "controller.quorum.voters";
 const SERVERS: &str = "controller.quorum.bootstrap.servers";
 const LISTENERS: &str = "controller.listener.names";
 
-/// For a command, which knows nothing of the cluster yet.
+/// Reads a controller's view for a command, which knows nothing of the cluster yet.
 pub(crate) async fn read(
     settings: &PeerSettings,
     address: &HostPort,
@@ -63,8 +63,8 @@ pub(crate) async fn read(
     }))
 }
 
-/// For a node, which has the registrations in its metadata. `last` is an earlier view of the same
-/// process: its settings and its denials still hold.
+/// Reads a controller's view for a node, which has the registrations in its metadata. `last` is an
+/// earlier view of the same process: its configs and its denials still hold.
 pub(crate) async fn refresh(
     settings: &PeerSettings,
     address: &HostPort,

@@ -49,7 +49,7 @@ pub(super) fn write(out: &mut Text, metrics: &[Metric<'_>]) {
     }
 }
 
-/// `kafka.log:type=Log,name=Size` gives `kafka_log_log_size`.
+/// The Prometheus name of an MBean: `kafka.log:type=Log,name=Size` gives `kafka_log_log_size`.
 fn metric_name(mbean: &ObjectName) -> String {
     let words = [
         Some(&*mbean.domain),

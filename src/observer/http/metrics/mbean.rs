@@ -14,11 +14,12 @@ pub(super) const PERCENTILES: [(&str, f64); 6] = [
     ("999", 0.999),
 ];
 
-/// Such as `kafka.controller:type=KafkaController,name=ActiveBrokerCount`.
+/// The name of an MBean, such as `kafka.controller:type=KafkaController,name=ActiveBrokerCount`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ObjectName {
     pub(super) domain: String,
-    /// In the order of Kafka's registration, which the patterns of rules rely on.
+    /// The key properties in the order of Kafka's registration, which the patterns of rules rely
+    /// on.
     pub(super) properties: Vec<(String, String)>,
 }
 

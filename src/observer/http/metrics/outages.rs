@@ -9,18 +9,21 @@ use kraftd_diagnosis::{Check, Finding};
 use super::text::Text;
 use crate::observer::http::facts::Facts;
 
-/// The series of one check.
+/// The maximum number of series of the metric `culprits` for one check.
 const CULPRITS_MAX: usize = 10;
 
 pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
     culprits(out, findings);
+
     let cluster = &facts.seen.cluster;
     let level = facts
         .seen
         .cluster
         .quorum
         .disk_warn_percent(&facts.seen.metadata.image);
-    let (mut used, mut full, mut left) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    let mut used = BTreeMap::new();
+    let mut full = BTreeMap::new();
+    let mut left = BTreeMap::new();
     for disk in cluster.disks() {
         let ratio: &mut f64 = used.entry(disk.broker).or_default();
         *ratio = ratio.max(disk.used() as f64 / disk.total.max(1) as f64);
@@ -35,6 +38,7 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
             *seconds = (ms / 1_000).max(*seconds);
         }
     }
+
     out.metric(
         "broker_disk_used_ratio",
         "Usage of the broker's fullest volume",
@@ -50,6 +54,7 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
         "Estimated time until the broker's replicas are in sync",
     )
     .by("broker", left);
+
     let active = facts.seen.metadata.image.brokers().values();
     let active = active
         .filter(|broker| broker.is_active() && facts.seen.metadata.image.partition_count() > 0);
@@ -57,7 +62,7 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
         let known = cluster.brokers.get(&broker.id.0);
         known.is_none_or(|known| known.disks.gap().is_some() || known.replication.gap().is_some())
     });
-    // With Java's elections, no alert asks for a login at the brokers.
+    // With the protections off, no alert asks for credentials for the brokers.
     let report = cluster
         .quorum
         .force_at(facts.status.node_id, Protection::OutageReport);
@@ -68,6 +73,7 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
         )
         .set(unmeasured.count());
     }
+
     let mut rates = facts.seen.metadata.timeline.producers.rates(facts.seen.now);
     out.metric(
         "new_producers_per_second",

@@ -204,12 +204,13 @@ fn findings(out: &mut Text, facts: &Facts) {
 }
 
 fn voters(out: &mut Text, status: &Status) {
-    let known = || {
-        status
-            .voters
-            .iter()
-            .filter(|_| health::leader_progress(status).is_some())
+    let voters: &[Replica] = if health::leader_progress(status).is_some() {
+        &status.voters
+    } else {
+        &[]
     };
+    let known = || voters.iter();
+
     out.metric("voter_in_sync", "0 if the voter is unresponsive or lagging")
         .by(
             "voter",
@@ -220,6 +221,7 @@ fn voters(out: &mut Text, status: &Status) {
             "voter",
             known().filter_map(|it| Some((it.id, health::member(status, it).lag?))),
         );
+
     let age = |voter: &Replica| {
         let fetched = voter.last_fetch.unwrap_or(status.leader_since);
         (
@@ -279,7 +281,7 @@ fn requests(out: &mut Text) {
     }
 }
 
-/// Ends early on systems without `/proc`.
+/// Writes the metrics of the process. Ends early on systems without `/proc`.
 fn process(out: &mut Text) -> Option<()> {
     if let Some(files) = getrlimit(Resource::Nofile).current {
         out.metric("max_fds", "The limit of open files").set(files);

@@ -184,7 +184,8 @@ impl<'a> Table<'a> {
 
     #[rustfmt::skip]
     fn add_raft_channel(&mut self) {
-        let (sent, received) = (&METRICS.peer_requests, &METRICS.peer_responses);
+        let sent = &METRICS.peer_requests;
+        let received = &METRICS.peer_responses;
         let rows = [
             ("request-total", "Requests to other controllers", &sent.frames),
             ("outgoing-byte-total", "Bytes sent to other controllers", &sent.bytes),
@@ -231,8 +232,10 @@ impl<'a> Table<'a> {
 
     #[rustfmt::skip]
     fn add_controller(&mut self, facts: &Facts) {
-        let (status, counters) = (&facts.status, &facts.status.counters);
-        let (image, applied) = (&facts.seen.metadata.image, facts.seen.metadata.provenance);
+        let status = &facts.status;
+        let counters = &status.counters;
+        let image = &facts.seen.metadata.image;
+        let applied = facts.seen.metadata.provenance;
         let has_lag = !status.is_active && applied.time.0 > 0;
         let lag_ms = if has_lag { age_ms(applied.time, facts.seen.now) } else { 0 };
 

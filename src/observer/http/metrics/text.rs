@@ -38,12 +38,12 @@ impl Text {
         self
     }
 
-    /// The only sample of the metric.
+    /// Writes the only sample of the current metric.
     pub(super) fn set(&mut self, value: impl Display) {
         self.sample("", &[], value);
     }
 
-    /// A sample for each value of one label.
+    /// Writes a sample for each value of one label.
     pub(super) fn by(
         &mut self,
         label: &str,
@@ -54,8 +54,8 @@ impl Text {
         }
     }
 
-    /// The only sample, 1. The space between its labels hides it from scripts that look for a 1 as
-    /// the second word.
+    /// Writes the only sample of an info metric, with the value 1. The space between its labels
+    /// hides it from scripts that look for a 1 as the second word.
     pub(super) fn info(&mut self, labels: &[(&str, &dyn Display)]) {
         self.line("", ", ", labels, 1);
     }

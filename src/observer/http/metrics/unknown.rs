@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use crate::observer::http::facts::Facts;
 
-/// Parts of the names that count brokers and partitions.
+/// Parts of the names of the metrics that count brokers and partitions.
 const COUNTS: [&str; 9] = [
     "kraftd_partitions",
     "_activebrokercount",
@@ -17,7 +17,7 @@ const COUNTS: [&str; 9] = [
     "_preferredreplicaimbalancecount",
 ];
 
-/// Parts of the names that need the metadata log.
+/// Parts of the names of the metrics that need the metadata log.
 const OF_LOG: [&str; 14] = [
     "kraftd_log_",
     "kafka_log_",
@@ -34,7 +34,7 @@ const OF_LOG: [&str; 14] = [
     "_controllerstats_",
     "_snapshotemitter_",
 ];
-/// Parts of the names that need a report of the leader.
+/// Parts of the names of the metrics that need a report of the leader.
 const OF_REPORT: [&str; 5] = [
     "kraftd_commits_stalled",
     "_number_unknown_",
@@ -57,6 +57,7 @@ impl Unknown {
         if facts.status.lacks_content() {
             unknown.absent.extend(COUNTS);
         }
+
         let Some(view) = facts.seen.cluster.source.broker_view() else {
             return unknown;
         };
@@ -67,10 +68,11 @@ impl Unknown {
         unknown.bounds.push("_currentmetadataversion");
         if view.report.is_none() {
             unknown.absent.extend(OF_REPORT);
-            unknown
-                .absent
-                .extend(OF_LEADER.iter().filter(|_| !view.is_isolated()));
+            if !view.is_isolated() {
+                unknown.absent.extend(OF_LEADER);
+            }
         }
+
         if view.doubt(&facts.seen.metadata.image).is_some() {
             unknown.bounds.extend(COUNTS);
         } else if view.topics_without_settings > 0 {

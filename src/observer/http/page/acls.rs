@@ -31,12 +31,16 @@ fn about_topic<'a>(page: &'a Page<'_>, name: &'a str) -> impl Iterator<Item = &'
         .about(Resource::Topic(name).parts().0, name)
 }
 
-/// A search also finds the entries that apply to a found topic or principal without naming it.
+/// The list of ACLs. A search also finds the entries that apply to a found topic or principal
+/// without naming it.
 pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
-    let (acls, term, matches) = (page.image.acls(), page.search(), page.matcher());
+    let acls = page.image.acls();
+    let term = page.search();
+    let matches = page.matcher();
     if term.is_empty() || acls.by_id().is_empty() {
         return table(page, size, Markup::default(), acls.in_order());
     }
+
     let topics = page.image.topics_unordered().map(|it| it.name());
     let topics = topics.filter(|name| matches(name));
     let of_topics: HashSet<&Acl> = topics.flat_map(|name| about_topic(page, name)).collect();
@@ -50,11 +54,12 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
             || (it.resource_name != WILDCARD && it.is_about(term))
             || of_topics.contains(it)
     });
+
     let note = html! { "including matching prefixed and wildcard ACLs" };
     table(page, size, note, denials_first(found))
 }
 
-/// A denial overrides the others, so a short list must have it.
+/// Puts the denials first. A denial overrides the other ACLs, so a short list must have it.
 fn denials_first<'a>(acls: impl Iterator<Item = &'a Acl>) -> Vec<&'a Acl> {
     let mut acls = Vec::from_iter(acls);
     acls.sort_by_key(|it| it.permission_type == ALLOW);
@@ -129,7 +134,7 @@ fn form(page: &Page<'_>, topic: &str) -> Markup {
     }
 }
 
-/// `None` without a question.
+/// The answer to the question about access in the query; `None` without a question.
 fn answer(page: &Page<'_>, topic: &str) -> Result<Option<Answer>, Error> {
     let Some(operation) = page.query.read("operation", parse_operation)? else {
         return Ok(None);

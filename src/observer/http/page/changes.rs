@@ -47,7 +47,8 @@ fn harm(change: &Change) -> Option<Severity> {
     }
 }
 
-/// Up to the shown offset, the newest first, each with the worst harm of its events.
+/// The lines of the history up to the shown offset, the newest first, each with the worst harm of
+/// its events.
 fn lines(page: &Page<'_>, filter: &Filter) -> Vec<(Line, Option<Severity>)> {
     let mut events = page.earlier_events().rev().peekable();
     let lines = Causes::lines(filter, page.earlier_events().rev());
@@ -95,9 +96,11 @@ fn offset_link(page: &Page<'_>, line: &Line) -> Markup {
 
 /// The newest changes of the cluster, of a topic or of a broker.
 pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Markup {
-    let (topic, broker) = (filter.topic.as_deref(), filter.broker);
+    let topic = filter.topic.as_deref();
+    let broker = filter.broker;
     let all = page.to("changes").with("topic", topic.unwrap_or_default());
     let all = broker.map_or_else(|| all.clone(), |id| all.with("broker", id));
+
     let lines = lines(page, filter);
     // The many lines of a recovery would push its cause out of the overview.
     let is_minor = |it: &(Line, Option<Severity>)| {
@@ -106,6 +109,7 @@ pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Markup {
     let runs = lines.chunk_by(|a, b| page.view().is_empty() && is_minor(a) && is_minor(b));
     let runs = Vec::from_iter(runs.take(FEED_ENTRIES));
     let older = lines.len() - runs.iter().map(|it| it.len()).sum::<usize>();
+
     html! {
         section {
             div.head {
@@ -143,12 +147,14 @@ pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Markup {
 }
 
 pub(super) fn list(page: &Page<'_>) -> Result<Markup, Error> {
-    let (matches, kind) = (page.matcher(), page.query.get("kind"));
+    let matches = page.matcher();
+    let kind = page.query.get("kind");
     let filter = Filter {
         topic: page.query.get("topic").map(str::to_owned),
         broker: page.query.read("broker", str::parse)?,
         kinds: Vec::from_iter(kind.map(str::to_owned)),
     };
+
     let events = page.earlier_events().filter(|it| !is_noise(&it.change));
     let kinds: BTreeSet<_> = events.map(|it| it.change.kind()).chain(kind).collect();
     let choices = kinds.into_iter().map(|it| (it, it));
@@ -157,6 +163,7 @@ pub(super) fn list(page: &Page<'_>) -> Result<Markup, Error> {
         @if let Some(id) = filter.broker { "of broker " (page.broker_link(id)) " " }
         (page.choices("kind", [("", "all")].into_iter().chain(choices)))
     };
+
     let who = |line: &Line| line.by.as_deref().map(requester);
     let found = lines(page, &filter);
     let lacks_requester = found.iter().any(|it| it.0.lacks_requester);
@@ -164,6 +171,7 @@ pub(super) fn list(page: &Page<'_>) -> Result<Markup, Error> {
     let found = found.into_iter().filter(|(it, _)| {
         matches(&it.sentence.to_string()) || who(it).is_some_and(|by| matches(&by))
     });
+
     let columns = [
         "Time|dim",
         "Offset|n wide",
@@ -182,8 +190,13 @@ pub(super) fn list(page: &Page<'_>) -> Result<Markup, Error> {
 }
 
 pub(super) fn until_now(page: &Page<'_>) -> Markup {
-    let (before, now, matches) = (&page.facts.seen.metadata, page.reader.now(), page.matcher());
-    let (visible, mut rows, mut total) = (page.rows(Size::Full), Vec::new(), 0);
+    let before = &page.facts.seen.metadata;
+    let now = page.reader.now();
+    let matches = page.matcher();
+    let visible = page.rows(Size::Full);
+
+    let mut rows = Vec::new();
+    let mut total = 0;
     let compared = before.changes_to(&now).each(&mut |it| {
         let is_wanted = || matches(&it.path()) || matches(&Sentence::of(&it).to_string());
         if !is_noise(&it) && is_wanted() {
@@ -197,6 +210,7 @@ pub(super) fn until_now(page: &Page<'_>) -> Markup {
         Ok(())
     });
     compared.expect("the sink does not fail");
+
     let [from, to] = [before, &now].map(|it| number(it.provenance.offset));
     let table = Table::new(
         "Differences",

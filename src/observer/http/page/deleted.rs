@@ -13,9 +13,10 @@ use crate::observer::history::causes::requester;
 use crate::observer::history::change::Change;
 use crate::observer::history::undo;
 
-/// Those that the search finds; nothing without a match.
+/// The table of the deleted topics that the search finds; nothing without a match.
 pub(super) fn list(page: &Page<'_>) -> Markup {
-    let (matches, mut seen) = (page.matcher(), BTreeSet::new());
+    let matches = page.matcher();
+    let mut seen = BTreeSet::new();
     let found = page
         .earlier_events()
         .filter_map(|event| match &event.change {
@@ -28,6 +29,7 @@ pub(super) fn list(page: &Page<'_>) -> Markup {
     if found.is_empty() {
         return Markup::default();
     }
+
     let columns = ["Name|name", "Deleted", "By|name"];
     Table::new("Deleted topics", Size::Fixed, columns)
         .foot(changes::start(page))

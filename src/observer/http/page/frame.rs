@@ -35,7 +35,8 @@ fn logo() -> Markup {
     html! { h1 { img src="page/icon.svg" alt="" width="20" height="20"; "kraftd" } }
 }
 
-/// Shows nothing of the node but `reason`. `seconds` is the time until it reloads.
+/// The page for a failure, which shows nothing of the node but `reason`. `seconds` is the time
+/// until it reloads.
 pub(super) fn failure(title: &str, reason: &str, seconds: Option<&str>) -> Markup {
     html! {
         (DOCTYPE)

@@ -11,23 +11,25 @@ use maud::{Markup, html};
 
 use super::parts::{Page, state};
 
-/// The script has this number too.
+/// The number of columns in the graph. The page's script has this number too.
 pub(super) const COLUMNS: usize = 240;
 const HEIGHT: usize = 100;
 /// The height of the smallest value above zero.
 const HEIGHT_MIN: usize = 8;
-/// The bands of the overview, and those of the list of brokers.
+/// The maximum number of bands in the overview, and in the list of brokers.
 const BANDS_MAX: (usize, usize) = (6, 200);
 
 /// An area of steps, with a value for each column.
 fn area(values: &[usize]) -> Markup {
-    let (peak, mut x) = (values.iter().copied().max().unwrap_or(0), 0);
+    let peak = values.iter().copied().max().unwrap_or(0);
+    let mut x = 0;
     let mut path = Vec::new();
     for hill in values.chunk_by(|a, b| (*a == 0) == (*b == 0)) {
         if hill[0] == 0 {
             x += hill.len();
             continue;
         }
+
         path.push(format!("M{x} {HEIGHT}"));
         for run in hill.chunk_by(|a, b| a == b) {
             x += run.len();
@@ -39,6 +41,7 @@ fn area(values: &[usize]) -> Markup {
         // Trouble that goes on has no visible edge.
         path.push(format!("h{}V{HEIGHT}", usize::from(x == COLUMNS)));
     }
+
     html! {
         svg viewBox={ "0 0 " (COLUMNS) " " (HEIGHT) } preserveAspectRatio="none"
             aria-hidden="true" { path d=(path.concat()) {} }
@@ -68,7 +71,8 @@ fn lane(page: &Page<'_>, columns: &[Peaks], condition: Condition) -> Markup {
     }
 }
 
-/// If the bands do not fit, the brokers with the shortest outages share the last band.
+/// The bands of the brokers that were down. If they do not fit, the brokers with the shortest
+/// outages share the last band.
 fn bands(page: &Page<'_>, series: &Series, period: Period) -> Markup {
     let total = |parts: &[Period]| parts.iter().map(|it| it.ms().unsigned_abs()).sum::<u64>();
     let band = |parts: &[Period]| {
@@ -143,7 +147,7 @@ fn links(page: &Page<'_>, columns: &[Peaks]) -> Markup {
     }
 }
 
-/// `lines` go across all lanes. `None` if the period had no trouble.
+/// Renders the graph; `None` if the period had no trouble. `lines` go across all lanes.
 pub(super) fn render(
     page: &Page<'_>,
     series: &Series,

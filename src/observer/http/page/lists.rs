@@ -58,14 +58,21 @@ pub(super) fn configs(page: &Page<'_>, size: Size) -> Markup {
 pub(super) fn features(page: &Page<'_>) -> Markup {
     let levels = page.image.features().iter();
     let levels = levels.map(|(name, level)| (name.to_owned(), level));
-    // It is not a record of the metadata, so an earlier state does not have it.
-    let kraft = i16::try_from(page.facts.status.kraft_version).ok();
-    let kraft = kraft.filter(|_| !page.is_past());
     let mut levels = BTreeMap::from_iter(levels);
-    levels.extend(kraft.map(|level| (KRAFT_VERSION.to_owned(), level)));
+    // kraft.version is not a record of the metadata, so an earlier state does not have it.
+    if !page.is_past()
+        && let Ok(level) = i16::try_from(page.facts.status.kraft_version)
+    {
+        levels.insert(KRAFT_VERSION.to_owned(), level);
+    }
+
     let table = Table::new("Features", Size::Fixed, ["Name|mono", "Level|n", "Release"]);
     let table = table.render(page, levels, |(name, level)| {
-        let release = MetadataVersion::from_level(level).filter(|_| name == METADATA_VERSION);
+        let release = if name == METADATA_VERSION {
+            MetadataVersion::from_level(level)
+        } else {
+            None
+        };
         [
             text(name),
             text(level),

@@ -37,7 +37,7 @@ const BROKER_COLUMNS: [&str; 12] = [
 const NO_VOTERS: &str = "A log directory does not show whether the voters are running. To query \
                          them, use `kraftd quorum --bootstrap-controller HOST:PORT`.";
 
-/// Nodes do not report their release, only the newest `metadata.version` that they support.
+/// The newest `metadata.version` that a node supports. Nodes do not report their release.
 fn supported(features: &BTreeMap<String, FeatureRange>) -> Option<String> {
     let (_, level) = *features.get(METADATA_VERSION)?;
     let known = MetadataVersion::from_level(level);
@@ -56,12 +56,15 @@ fn listeners(endpoints: &[Endpoint]) -> Markup {
     html! { @for it in endpoints { (address(&Replica::address(&it.host, it.port))) " " } }
 }
 
-/// Nothing for an earlier state: the log does not record the progress of replicas.
+/// The table of the quorum. Nothing for an earlier state: the log does not record the progress of
+/// replicas.
 pub(super) fn quorum(page: &Page<'_>, size: Size) -> Markup {
     if page.is_past() {
         return Markup::default();
     }
-    let (status, matches) = (&page.facts.status, page.matcher());
+
+    let status = &page.facts.status;
+    let matches = page.matcher();
     let note = html! {
         "epoch " (number(status.epoch))
         @if let Some(election) = status.last_election {
@@ -78,6 +81,7 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Markup {
             }
         };
     }
+
     let observers = status
         .observers
         .iter()
@@ -88,6 +92,7 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Markup {
         .filter(|(it, _)| {
             matches(&it.id.to_string()) || it.address.as_deref().is_some_and(matches)
         });
+
     let columns = [
         "Node",
         "Role",
@@ -107,8 +112,11 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Markup {
 }
 
 fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 9] {
-    let (status, id) = (&page.facts.status, replica.id);
-    let (is_leader, broker) = (status.leader == Some(id), page.image.broker(id));
+    let status = &page.facts.status;
+    let id = replica.id;
+    let is_leader = status.leader == Some(id);
+    let broker = page.image.broker(id);
+
     let role = match health::fault(status, replica) {
         Some(fault) => state(
             status.leader.map_or(Critical, |_| Degraded),
@@ -123,17 +131,20 @@ fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 9] {
         None if kind == "voter" => state(Healthy, "follower"),
         None => state(Healthy, broker.map_or(kind, |_| "broker")),
     };
-    let lag = health::member(status, replica)
-        .lag
-        .filter(|_| !is_leader)
-        .map(
-            |records| match health::lag_ms(status, replica).filter(|ms| *ms >= 1_000) {
-                Some(ms) => format!("{} ({})", number(records), duration(ms)),
-                None => number(records),
-            },
-        );
-    let fetched = replica.last_fetch.filter(|_| !is_leader);
+
+    let (lag_records, fetched) = if is_leader {
+        (None, None)
+    } else {
+        (health::member(status, replica).lag, replica.last_fetch)
+    };
+    let lag = lag_records.map(|records| {
+        match health::lag_ms(status, replica).filter(|ms| *ms >= 1_000) {
+            Some(ms) => format!("{} ({})", number(records), duration(ms)),
+            None => number(records),
+        }
+    });
     let features = page.image.controllers().get(&id).map(|it| &it.features);
+
     [
         html! {
             b id={ (kind) "-" (id.0) } {
@@ -177,7 +188,7 @@ pub(super) fn controllers(page: &Page<'_>) -> Markup {
     })
 }
 
-/// As bad as the worst finding about the broker.
+/// The severity and the label of a broker's state, which is as bad as the worst finding about it.
 fn broker_state(page: &Page<'_>, id: NodeId) -> (Severity, &'static str) {
     let problems = || {
         page.verdict
@@ -210,7 +221,8 @@ fn broker_state(page: &Page<'_>, id: NodeId) -> (Severity, &'static str) {
 
 /// The registered brokers and those that still have replicas; active ones last.
 pub(super) fn brokers(page: &Page<'_>, size: Size) -> Markup {
-    let (image, matches) = (page.image, page.matcher());
+    let image = page.image;
+    let matches = page.matcher();
     let assigned = page
         .facts
         .seen
@@ -231,6 +243,7 @@ pub(super) fn brokers(page: &Page<'_>, size: Size) -> Markup {
             matches(&id.to_string()) || image.broker(*id).is_some_and(by_place)
         });
     let sorted: BTreeSet<_> = ids.map(|id| (broker_state(page, id), id)).collect();
+
     let mut labels: Vec<_> = sorted.iter().map(|((_, label), _)| *label).collect();
     labels.sort_unstable_by_key(|it| (*it == "active", *it));
     let note = list(
@@ -298,9 +311,13 @@ fn uptime(page: &Page<'_>, id: NodeId) -> Option<String> {
     ))
 }
 
-/// The level of the fullest volume.
+/// The usage of the broker's fullest volume. Nothing for an earlier state.
 fn disk(page: &Page<'_>, id: NodeId) -> Option<Markup> {
-    let quorum = Some(&page.facts.seen.cluster.quorum).filter(|_| !page.is_past())?;
+    if page.is_past() {
+        return None;
+    }
+
+    let quorum = &page.facts.seen.cluster.quorum;
     let own = page
         .facts
         .seen
@@ -312,16 +329,16 @@ fn disk(page: &Page<'_>, id: NodeId) -> Option<Markup> {
         .iter();
     let fullest = own.max_by_key(|disk| disk.percent())?;
     let level = format!("{} %", fullest.percent());
-    Some(
-        match fullest.is_urgent(quorum.disk_warn_percent(page.image)) {
-            true => state(Degraded, level),
-            false => text(level),
-        },
-    )
+    if fullest.is_urgent(quorum.disk_warn_percent(page.image)) {
+        Some(state(Degraded, level))
+    } else {
+        Some(text(level))
+    }
 }
 
 fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 12] {
-    let (status, broker) = (&page.facts.status, page.image.broker(id));
+    let status = &page.facts.status;
+    let broker = page.image.broker(id);
     let load = page
         .facts
         .seen
@@ -332,14 +349,20 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 12] {
         .cloned()
         .unwrap_or_default();
     let (severity, label) = broker_state(page, id);
-    let age = status
-        .heartbeat_ages_ms
-        .get(&id)
-        .filter(|_| !page.is_past());
+
+    let age = if page.is_past() {
+        None
+    } else {
+        status.heartbeat_ages_ms.get(&id)
+    };
     let heartbeat = age.map(|ms| Timestamp(status.at.0.saturating_sub_unsigned(*ms)));
-    let event = page.facts.seen.metadata.timeline.broker_state(id.0);
-    let event = event.filter(|_| !broker.is_some_and(Broker::is_active) || page.view() == "broker");
+    let event = if !broker.is_some_and(Broker::is_active) || page.view() == "broker" {
+        page.facts.seen.metadata.timeline.broker_state(id.0)
+    } else {
+        None
+    };
     let host = broker.and_then(|it| it.endpoints.first());
+
     // A fenced broker reports nothing about its directories.
     let directories = broker
         .filter(|it| !it.fenced && !it.directories.is_empty())
@@ -352,6 +375,7 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 12] {
                 offline => state(Degraded, format!("{offline} offline, {online} online")),
             }
         });
+
     [
         html! { b id={ "broker-" (id.0) } { (page.broker_link(id.0)) } },
         html! {

@@ -36,14 +36,18 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
         .into_iter()
         .find(|it| page.query.get("state") == Some(it.key()));
     let condition = condition.ok_or_else(|| Error::invalid("Unknown partition state."))?;
-    let (counts, matches) = (&page.facts.seen.metadata.counts, page.matcher());
-    let (mut topics, mut total) = (Vec::new(), 0);
+
+    let counts = &page.facts.seen.metadata.counts;
+    let matches = page.matcher();
+    let mut topics = Vec::new();
+    let mut total = 0;
     for (topic, own) in counts.troubled() {
         if own[condition as usize] > 0 && matches(topic.name()) {
             total += own[condition as usize];
             topics.push((is_internal(topic.name()), topic.name()));
         }
     }
+
     // Each topic has at least one row.
     page.sort_visible(Size::Full, &mut topics);
     let topics = topics
@@ -62,15 +66,14 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
     })
 }
 
-/// Those in trouble first, the worst first.
+/// The partitions with a replica on a broker. Those in trouble come first, the worst at the top.
 pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Markup {
     let matches = page.matcher();
-    let (defaults, mut ranks) = (
-        &page.facts.seen.metadata.counts.default_min_isr,
-        ByShape::default(),
-    );
+    let defaults = &page.facts.seen.metadata.counts.default_min_isr;
+    let mut ranks = ByShape::default();
     let mut lists = <[Listed; Condition::ALL.len() + 1]>::default();
     let limit = page.rows(Size::Full).end;
+
     for found in page.image.partitions_possibly_on(&[id]) {
         let rank = ranks.get(
             found.state,
@@ -80,10 +83,13 @@ pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Markup {
                 found.state.has_replica(id).then_some(rank)
             },
         );
-        if let Some(rank) = rank.filter(|_| matches(found.topic.name())) {
+        if let Some(rank) = *rank
+            && matches(found.topic.name())
+        {
             lists[rank].add(limit, found);
         }
     }
+
     let found = lists.iter().flat_map(|listed| listed.find_in(page.image));
     let total = lists.iter().map(|listed| listed.count).sum();
     counted_table(
@@ -102,7 +108,7 @@ pub(super) fn table<'a>(
     counted_table(page, note, found, 0)
 }
 
-/// See [`Table::rows_min`].
+/// A table of partitions that has at least `rows_min` rows in all; see [`Table::rows_min`].
 fn counted_table<'a>(
     page: &Page<'_>,
     note: &str,
@@ -156,7 +162,7 @@ fn condition(page: &Page<'_>, found: FoundPartition<'_>) -> Markup {
     }
 }
 
-/// A replica outside the ISR is marked. Its directory appears on hover.
+/// Renders one replica, with a mark if it is outside the ISR. Its directory appears on hover.
 fn replica(page: &Page<'_>, partition: Partition<'_>, id: i32) -> Markup {
     // Without ELR, an offline partition keeps its last replica in the ISR.
     let is_missing = partition.leader() < 0 || !partition.isr().contains(&id);

@@ -17,7 +17,7 @@ use crate::observer::tree::iso_time;
 
 const PAGE_ROWS: usize = 100;
 const PREVIEW_ROWS: usize = 8;
-/// Longer values are cut; the API has them whole.
+/// The maximum length of a shown value. Longer ones are cut; the API has them whole.
 const TEXT_CHARS_MAX: usize = 300;
 
 /// One request for the page.
@@ -27,11 +27,11 @@ pub(super) struct Page<'a> {
     /// The time of an earlier state.
     pub(super) moment: Option<Timestamp>,
     pub(super) query: Query,
-    /// Of the cluster; `None` for an earlier state.
+    /// The verdict about the cluster; `None` for an earlier state.
     pub(super) verdict: Option<Verdict>,
     pub(super) facts: &'a Facts,
     pub(super) image: &'a Image,
-    /// The newest first.
+    /// The recent changes, the newest first.
     pub(super) events: Vec<Arc<Event>>,
 }
 
@@ -83,7 +83,7 @@ impl Page<'_> {
         }
     }
 
-    /// Another view at the same point in time.
+    /// The query for another view at the same point in time.
     pub(super) fn to(&self, view: &str) -> Query {
         let keep = |to: Query, name| to.with(name, self.query.get(name).unwrap_or_default());
         ["at", "period"]
@@ -105,11 +105,11 @@ impl Page<'_> {
 
     /// The events up to the shown offset, the newest first.
     pub(super) fn earlier_events(&self) -> impl DoubleEndedIterator<Item = &Event> {
-        let (end, events) = (
-            self.facts.seen.metadata.provenance.offset,
-            self.events.iter(),
-        );
-        events.map(Arc::as_ref).filter(move |it| it.offset <= end)
+        let end = self.facts.seen.metadata.provenance.offset;
+        self.events
+            .iter()
+            .map(Arc::as_ref)
+            .filter(move |event| event.offset <= end)
     }
 
     /// Fields that keep the other parameters when a form sets `own`.
@@ -121,7 +121,7 @@ impl Page<'_> {
         }
     }
 
-    /// Only the rows up to the end of the page need to be in order.
+    /// Sorts `rows` only up to the end of the shown page.
     pub(super) fn sort_visible(&self, size: Size, rows: &mut [impl Ord]) {
         let end = self.rows(size).end.min(rows.len());
         if end < rows.len() {
@@ -160,22 +160,22 @@ impl Page<'_> {
 /// How much of a list a table shows.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Size {
-    /// The requested page.
+    /// The table shows the requested page.
     Full,
-    /// The first page, of a list that is short.
+    /// The table shows the first page, of a list that is short.
     Fixed,
-    /// The first rows, with a link to all.
+    /// The table shows the first rows, with a link to all.
     Preview,
-    /// The same, but nothing for an empty list.
+    /// Like `Preview`, but an empty list has no table.
     Matches,
 }
 
 /// A section with a table.
 pub(super) struct Table<'a, const N: usize> {
     pub(super) title: &'a str,
-    /// Follows the title and the number of rows.
+    /// The text that follows the title and the number of rows.
     pub(super) note: Markup,
-    /// Replaces the number of rows.
+    /// The text that replaces the number of rows.
     pub(super) total: Option<String>,
     /// The number of rows, if the items end after the visible ones.
     pub(super) rows_min: usize,
@@ -219,7 +219,9 @@ impl<'a, const N: usize> Table<'a, N> {
         items: impl IntoIterator<Item = T>,
         cells: impl Fn(T) -> [Markup; N],
     ) -> Markup {
-        let (visible, mut rows, mut total) = (page.rows(self.size), Vec::new(), 0);
+        let visible = page.rows(self.size);
+        let mut rows = Vec::new();
+        let mut total = 0;
         for item in items {
             rows.extend(visible.contains(&total).then(|| cells(item)));
             total += 1;
@@ -295,10 +297,8 @@ impl<'a, const N: usize> Table<'a, N> {
 }
 
 fn pager(page: &Page<'_>, total: usize) -> Markup {
-    let (current, last) = (
-        page.rows(Size::Full).end / PAGE_ROWS,
-        total.div_ceil(PAGE_ROWS),
-    );
+    let current = page.rows(Size::Full).end / PAGE_ROWS;
+    let last = total.div_ceil(PAGE_ROWS);
     let link = |number: usize| page.query.with("page", number.min(last)).link();
     html! {
         nav.pager aria-label="Pages" {
@@ -332,9 +332,10 @@ pub(super) fn state(severity: Severity, label: impl Render) -> Markup {
     html! { span.state.(severity.key()) { (label) } }
 }
 
-/// An age. The time itself appears on hover and in copied text.
+/// Renders the age of `time`. The time itself appears on hover and in copied text.
 pub(super) fn ago(time: Timestamp, now: Timestamp) -> Markup {
-    let (exact, ms) = (iso_time(time), age_ms(time, now));
+    let exact = iso_time(time);
+    let ms = age_ms(time, now);
     // Round to whole minutes, so that the text changes less often.
     let ms = if ms < 60_000 { ms } else { ms - ms % 60_000 };
     html! {
@@ -344,7 +345,7 @@ pub(super) fn ago(time: Timestamp, now: Timestamp) -> Markup {
     }
 }
 
-/// A sentence of the command line: what is between backticks is code.
+/// Renders a sentence of the commands' output: what is between backticks is code.
 pub(super) fn prose(sentence: &str) -> Markup {
     html! {
         @if sentence.matches('`').count().is_multiple_of(2) {
@@ -355,24 +356,24 @@ pub(super) fn prose(sentence: &str) -> Markup {
     }
 }
 
-/// A command line, never cut.
+/// Renders a command line, which is never cut.
 pub(super) fn command(line: &str) -> Markup {
     html! { span.command { code { (line) } button data-copy { "Copy" } } }
 }
 
-/// A long address may break, but not inside its port.
+/// Renders an address. A long one may break, but not inside its port.
 pub(super) fn address(address: &str) -> Markup {
     let (host, port) = address.split_at(address.rfind(':').unwrap_or_default());
     html! { span.whole { (text(host)) span.port { (port) } } }
 }
 
-/// The value of a configuration key; a time also in a larger unit.
+/// Renders the value of a config; a time also in a larger unit.
 pub(super) fn config_value(key: &str, value: &str) -> Markup {
     let time = as_duration(key, value);
     html! { (text(value)) @if let Some(time) = time { span.dim { " (" (time) ")" } } }
 }
 
-/// The same with only the larger unit.
+/// Like [`config_value`], but a time has only the larger unit.
 pub(super) fn short_value(key: &str, value: &str) -> Markup {
     text(as_duration(key, value).as_deref().unwrap_or(value))
 }

@@ -5,7 +5,8 @@ use maud::{Markup, html};
 
 use super::parts::{Page, ago};
 
-/// Nothing if the whole window is known to have no such change, or without the metadata log.
+/// The list of these changes. Nothing if the whole window is known to have none, or without the
+/// metadata log.
 pub(super) fn list(page: &Page<'_>, scope: Scope<'_>) -> Markup {
     let Some(changes) = page.facts.recent_changes(&page.reader.live, scope) else {
         return Markup::default();

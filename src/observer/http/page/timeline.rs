@@ -28,7 +28,8 @@ const TICK_SECONDS: [i64; 14] = [
 const TICKS_MAX: i64 = 8;
 /// The least time that shows before and after an incident.
 const MARGIN_MS: i64 = 5_000;
-/// A leader writes more often, unless its file turns that off.
+/// The age from which the last record counts as old. A leader writes more often, unless its config
+/// turns that off.
 const IDLE_MS: u64 = 10_000;
 
 /// The parameter `period`.
@@ -41,12 +42,11 @@ pub(super) enum Choice {
 pub(super) fn parse_period(text: &str) -> Result<Choice, &'static str> {
     let fixed = || {
         let (from, until) = text.split_once('-')?;
-        let (from, until) = (
-            Timestamp(from.parse().ok()?),
-            Timestamp(until.parse().ok()?),
-        );
+        let from = Timestamp(from.parse().ok()?);
+        let until = Timestamp(until.parse().ok()?);
         (from < until).then_some(Choice::Fixed(Period { from, until }))
     };
+
     let last = LENGTHS
         .iter()
         .find(|it| it.0 == text)
@@ -55,7 +55,8 @@ pub(super) fn parse_period(text: &str) -> Result<Choice, &'static str> {
         .ok_or("write 15m, 1h, 1d, all, or FROM-TO in milliseconds since 1970")
 }
 
-/// Views that are not about the cluster's health have only the slider, so that they start high.
+/// Whether the view shows the graph. Views that are not about the cluster's health have only the
+/// slider, so that their content starts high on the page.
 fn has_graph(page: &Page<'_>) -> bool {
     matches!(page.view(), "" | "brokers" | "partitions")
 }
@@ -70,21 +71,25 @@ fn with_margins(period: Period) -> Period {
 
 /// The part of the series whose states this node can still replay.
 fn replayable(page: &Page<'_>, series: &Series) -> Option<Period> {
-    let (status, whole) = (&page.facts.status, series.period?);
+    let status = &page.facts.status;
+    let whole = series.period?;
+    if status.log_start <= Offset::ZERO {
+        return Some(whole);
+    }
+
     let oldest = status
         .snapshots
         .iter()
         .find(|it| it.id.offset >= status.log_start);
-    let from = oldest
-        .filter(|_| status.log_start > Offset::ZERO)
-        .and_then(|it| it.last_timestamp);
+    let from = oldest.and_then(|snapshot| snapshot.last_timestamp);
     Some(
         from.and_then(|from| whole.overlap(Period { from, ..whole }))
             .unwrap_or(whole),
     )
 }
 
-/// Without a choice, the period has the last incident, the shown moment and the end of the log.
+/// The period to show. Without a choice, it has the last incident, the shown moment and the end of
+/// the log.
 fn wanted(page: &Page<'_>, series: &Series, whole: Period) -> Period {
     let since = |from| Period { from, ..whole };
     let from = match page.query.read("period", parse_period).ok().flatten() {
@@ -106,17 +111,16 @@ fn percent(period: Period, until: Timestamp) -> String {
     format!("{:.2}%", share * 100.0)
 }
 
-/// Round times with their positions. A label at the very edge would be cut.
+/// The labels of the axis: round times with their positions. A label at the very edge would be cut.
 fn ticks(period: Period) -> Vec<(String, String)> {
     let least = period.ms() / TICKS_MAX;
     let step = TICK_SECONDS
         .iter()
         .map(|it| it * 1_000)
         .find(|it| *it > least);
-    let (step, edge) = (
-        step.unwrap_or((least / DAY_MS + 1) * DAY_MS),
-        period.ms() / 14,
-    );
+    let step = step.unwrap_or((least / DAY_MS + 1) * DAY_MS);
+
+    let edge = period.ms() / 14;
     let numbers = (period.from.0 + edge) / step + 1..=(period.until.0 - edge) / step;
     let ticks = numbers.map(|it| it * step).filter_map(|ms| {
         let format = match step {
@@ -132,7 +136,8 @@ fn ticks(period: Period) -> Vec<(String, String)> {
 
 /// A sentence for each way in which the graph of `wanted` is partial.
 fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Markup {
-    let (now, metadata) = (page.facts.seen.now, &page.facts.seen.metadata);
+    let now = page.facts.seen.now;
+    let metadata = &page.facts.seen.metadata;
     let is_behind = series.end <= metadata.provenance.offset
         && (page.is_past() || age_ms(whole.until, metadata.provenance.time) > 1_000);
     let is_old = wanted.until >= whole.until && age_ms(whole.until, now) > IDLE_MS;
@@ -146,6 +151,7 @@ fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Ma
             .iter()
             .filter(|it| it.overlap(wanted).is_some()),
     );
+
     html! {
         @if let Some(it) = silences.iter().max_by_key(|it| it.ms()) {
             "The state from " (clock(it.from, now)) " to " (clock(it.until, now))
@@ -235,15 +241,15 @@ fn drawing(page: &Page<'_>, series: &Series, period: Period) -> Markup {
             line.moment x1=(percent(period, time)) x2=(percent(period, time)) y2="100%" {}
         }
     };
-    let (graph, now) = (
-        graph::render(page, series, period, &lines),
-        page.facts.seen.now,
-    );
+    let graph = graph::render(page, series, period, &lines);
+    let now = page.facts.seen.now;
+
     let incident = series.last_incident().map(with_margins);
     let incident = incident.map(|it| format!("{}-{}", it.from.0, it.until.0));
     let choices = [("", "auto")]
         .into_iter()
         .chain(incident.as_deref().map(|it| (it, "last incident")));
+
     html! {
         div.head {
             h2 { "Timeline" }
@@ -268,7 +274,8 @@ pub(super) fn render(page: &Page<'_>) -> Markup {
         let wanted = wanted(page, &series, whole);
         (whole.overlap(wanted).unwrap_or(whole), wanted, whole)
     });
-    let drawn = periods.filter(|_| has_graph);
+    let drawn = if has_graph { periods } else { None };
+
     html! {
         form #timeline.box[has_graph] {
             @if let Some((period, ..)) = drawn { (drawing(page, &series, period)) }

@@ -19,10 +19,10 @@ use crate::observer::history::filter::Filter;
 use crate::observer::http::response::Error;
 use crate::observer::tree::secrets::is_secret_config;
 
-/// The configuration values that the list shows of a topic.
+/// The maximum number of config values that the list shows of a topic.
 const VALUES_MAX: usize = 2;
 
-/// A topic's page shows these keys even if nothing sets them.
+/// A topic's page shows these configs even if nothing sets them.
 const MAIN_KEYS: [&str; 4] = ["cleanup.policy", MIN_ISR, "retention.bytes", "retention.ms"];
 
 const ASSUMED: &str = "Assumed for topics without min.insync.replicas. kraftd cannot see the \
@@ -31,10 +31,14 @@ const ASSUMED: &str = "Assumed for topics without min.insync.replicas. kraftd ca
 
 /// The four counts, each a link to its partitions.
 pub(super) fn conditions(page: &Page<'_>) -> Markup {
-    let assumed = page.facts.seen.metadata.counts.default_min_isr.assumed();
-    // The brokers tell the value in effect for each topic.
+    // The brokers report the effective value for each topic.
     let brokers = page.facts.seen.cluster.source.broker_view();
-    let assumed = assumed.filter(|_| brokers.is_none_or(|view| view.topics_without_settings > 0));
+    let assumed = if brokers.is_none_or(|view| view.topics_without_settings > 0) {
+        page.facts.seen.metadata.counts.default_min_isr.assumed()
+    } else {
+        None
+    };
+
     html! {
         nav.counts aria-label="Partitions that need attention" {
             @for condition in Condition::ALL {
@@ -74,7 +78,10 @@ fn worst(page: &Page<'_>, topic: TopicRef<'_>) -> Option<(Condition, usize)> {
 
 /// The first `limit` topics that match the search, in the selected order, and the number of all.
 fn first_matches<'a>(page: &Page<'a>, limit: usize) -> (Vec<&'a str>, usize) {
-    let (matches, search, sort) = (page.matcher(), page.search(), page.query.get("sort"));
+    let matches = page.matcher();
+    let search = page.search();
+    let sort = page.query.get("sort");
+
     let plain_rank = |topic: TopicRef<'_>| match sort {
         Some("name") => Some(0),
         Some("partitions") => Some(topic.partition_count()),
@@ -83,18 +90,22 @@ fn first_matches<'a>(page: &Page<'a>, limit: usize) -> (Vec<&'a str>, usize) {
     let weight = |condition: Condition| Condition::ALL.len() - condition as usize;
     let occurs = |condition: &Condition| page.facts.seen.metadata.counts.of(*condition) > 0;
     let weight_max = Condition::ALL.into_iter().find(occurs).map_or(0, weight);
-    let (mut first, mut total) = (BinaryHeap::new(), 0);
+
+    let mut first = BinaryHeap::new();
+    let mut total = 0;
     page.image
         .topics_unordered()
         .filter(|topic| matches(topic.name()))
         .for_each(|topic| {
             total += 1;
-            let (name, plain) = (topic.name(), plain_rank(topic));
+            let name = topic.name();
+            let plain = plain_rank(topic);
             let key = |rank| (Reverse(rank), sort.is_none() && is_internal(name), name);
             // Most topics come too late even in the worst condition, which saves their lookup.
             if first.len() == limit && first.peek() < Some(&key(plain.unwrap_or(weight_max))) {
                 return;
             }
+
             let rank = plain.or_else(|| worst(page, topic).map(|(condition, _)| weight(condition)));
             let own = key(rank.unwrap_or(0));
             if first.len() < limit {
@@ -103,6 +114,7 @@ fn first_matches<'a>(page: &Page<'a>, limit: usize) -> (Vec<&'a str>, usize) {
                 *last = own;
             }
         });
+
     let names = first.into_sorted_vec().into_iter().map(|(.., name)| name);
     (names.collect(), total)
 }
@@ -164,12 +176,14 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
         .query
         .get("name")
         .ok_or_else(|| Error::invalid("'name' is missing."))?;
-    let (topic, matches) = (page.image.topic_by_name(name), page.matcher());
+    let topic = page.image.topic_by_name(name);
+    let matches = page.matcher();
     let note = page.facts.seen.metadata.counts.min_isr(name).describe();
     let filter = Filter {
         topic: Some(name.to_owned()),
         ..Filter::default()
     };
+
     Ok(html! {
         div.title {
             h2 { (name) }
@@ -194,12 +208,13 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
     })
 }
 
-/// The value and the source of a key that a broker's file can set under one of `names`.
+/// The assumed value, and its source, of a config that a broker's `server.properties` can set under
+/// one of `names`.
 fn assumption(page: &Page<'_>, key: &str, default: Markup, names: &[&str]) -> (Markup, Markup) {
     let stated = page.facts.seen.metadata.counts.default_min_isr.stated();
-    let (value, source) = match stated.filter(|_| key == MIN_ISR) {
-        Some(value) => (text(value), "this node's value"),
-        None => (default, "Kafka's default"),
+    let (value, source) = match stated {
+        Some(value) if key == MIN_ISR => (text(value), "this node's value"),
+        _ => (default, "Kafka's default"),
     };
     let source = format!(
         "assumed: {source}, unless a broker's server.properties sets {}",
@@ -208,7 +223,8 @@ fn assumption(page: &Page<'_>, key: &str, default: Markup, names: &[&str]) -> (M
     (value, html! { span.dim { (source) } })
 }
 
-/// A value that the metadata does not determine is marked as assumed.
+/// The table of a topic's configs. A value that the metadata does not determine is marked as
+/// assumed.
 fn configuration(page: &Page<'_>, topic: &str) -> Markup {
     let values = |broker| {
         let layers = Layers::of_broker(page.image, broker);

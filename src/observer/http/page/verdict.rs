@@ -15,12 +15,15 @@ use super::recent_changes;
 const PROBLEMS_MAX: usize = 5;
 const ADVICE_MAX: usize = 30;
 
-/// The overview has all findings. Other views have only the first line, so that they start high.
+/// Renders the verdict. The overview has all findings. Other views have only the first line, so
+/// that their content starts high on the page.
 pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
-    let (now, is_overview) = (page.facts.seen.now, page.view().is_empty());
+    let now = page.facts.seen.now;
+    let is_overview = page.view().is_empty();
     let entries = verdict.entries();
     let first = entries.first().map(Entry::lead);
     let cause = first.map_or_else(|| verdict.summary(), |it| &it.text);
+
     html! {
         div #verdict.banner.(verdict.severity().key()) {
             div.lead {

@@ -13,11 +13,11 @@ use super::rules::Kind;
 use super::samples::Sample;
 use crate::observer::http::metrics::text::Text;
 
-/// The agent's jar has about 3 MB in version 1.0, and 10 MB in later ones.
+/// The maximum size of the agent's jar. It has about 3 MB in version 1.0, and 10 MB in later ones.
 const JAR_BYTES_MAX: u64 = 64 << 20;
 const CHUNK_BYTES: u64 = 256 << 10;
 
-/// Version 1 removes these from every name, and appends `_total` to counters.
+/// Version 1 of the agent removes these suffixes from every name, and appends `_total` to counters.
 const RESERVED_SUFFIXES: [&str; 4] = ["_total", "_created", "_bucket", "_info"];
 
 /// The version of the agent whose names are served.
@@ -25,13 +25,15 @@ const RESERVED_SUFFIXES: [&str; 4] = ["_total", "_created", "_bucket", "_info"];
 pub(super) enum Naming {
     Version0,
     Version1,
-    /// The jar is missing or unknown. A further name silences no alert.
+    /// The names of both versions, if the jar is missing or unknown. A further name silences no
+    /// alert.
     Both,
 }
 
 impl Naming {
-    /// Installers rename the jar, so its content decides: each version bundles another client
-    /// library of Prometheus, and a jar has the paths of its classes as plain text.
+    /// Detects the version from the agent's jar. Installers rename the jar, so its content decides:
+    /// each version bundles another client library of Prometheus, and a jar has the paths of its
+    /// classes as plain text.
     pub(super) fn of_jar(jar: &Path) -> Self {
         let marks = [
             ("io/prometheus/metrics/", Self::Version1),
@@ -91,7 +93,8 @@ pub(super) fn write(samples: Vec<Sample>, naming: Naming) -> Text {
     text
 }
 
-/// Of several samples with the same name and labels, the first one counts.
+/// Names the samples as version 0 of the agent does. Of several with the same name and labels, the
+/// first one counts.
 fn as_in_version_0(samples: Vec<Sample>) -> Families {
     let mut families = Families::new();
     let mut written = BTreeSet::new();

@@ -23,7 +23,7 @@ use self::rules::Rules;
 use super::mbean::Metric;
 use super::text::Text;
 
-/// The file of an agent. It is read again after a change.
+/// The rule file of a JMX exporter agent. It is read again after a change.
 #[derive(Debug)]
 pub struct RuleFile {
     path: PathBuf,

@@ -11,19 +11,20 @@ use regex::{Regex, RegexBuilder};
 
 use crate::observer::http::metrics::mbean::ObjectName;
 
-/// Each scrape tries each rule on each attribute. Public files have up to a few hundred rules.
+/// The maximum number of rules, because each scrape tries each rule on each attribute. Public files
+/// have up to a few hundred.
 const RULES_MAX: usize = 1_000;
-/// The memory of one compiled pattern. Matching takes a time that is linear in this size.
+/// The maximum memory of one compiled pattern. Matching takes a time that is linear in this size.
 const PATTERN_BYTES_MAX: usize = 256 << 10;
 
-/// What a file asks for.
+/// The content of a rule file.
 #[derive(Debug)]
 pub(super) struct Rules {
-    /// TLS or a login for the agent's port.
+    /// Whether the file asks for TLS or authentication on the agent's port.
     pub(super) wants_protection: bool,
     pub(super) has_lowercase_names: bool,
     pub(super) has_lowercase_label_names: bool,
-    /// `None` for all MBeans.
+    /// The MBeans to read; `None` for all.
     included: Option<Vec<NamePattern>>,
     excluded: Vec<NamePattern>,
     pub(super) rules: Vec<Rule>,
@@ -33,7 +34,7 @@ pub(super) struct Rules {
 pub(super) struct Rule {
     pub(super) pattern: Regex,
     pub(super) has_snake_case_attribute: bool,
-    /// `None` for the exporter's default format.
+    /// The name of the metric; `None` for the exporter's default format.
     pub(super) name: Option<Replacement>,
     pub(super) help: Option<Replacement>,
     pub(super) labels: Vec<(Replacement, Replacement)>,
@@ -73,7 +74,7 @@ impl fmt::Display for FileError {
 /// A rule that kraftd cannot apply.
 #[derive(Debug)]
 pub(super) struct SkippedRule {
-    /// From 1.
+    /// The position of the rule in the file, counted from 1.
     number: usize,
     pattern: String,
     error: RuleError,
@@ -92,11 +93,13 @@ enum RuleError {
 
 impl fmt::Display for SkippedRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (number, pattern) = (self.number, quote(&self.pattern));
+        let number = self.number;
+        let pattern = quote(&self.pattern);
         write!(
             f,
             "the JMX exporter's rule {number} (\"{pattern}\") is skipped: "
         )?;
+
         match &self.error {
             RuleError::NoMap => f.write_str("it is not a YAML map with keys such as `pattern`"),
             RuleError::Syntax(error) => error.fmt(f),
@@ -214,7 +217,8 @@ impl Rule {
     }
 }
 
-/// As in the agent, a greedy prefix precedes the pattern. It decides what a leading group captures.
+/// Compiles the pattern of a rule. As in the agent, a greedy prefix precedes it, which decides what
+/// a leading group captures.
 fn compile(pattern: &str) -> Result<Regex, RuleError> {
     let translated = java_pattern::translate(pattern).map_err(RuleError::Syntax)?;
     RegexBuilder::new(&format!("^.*(?:{translated})"))
@@ -261,8 +265,10 @@ impl NamePattern {
 
 /// Whether a text in ASCII matches a pattern with `*` and `?`.
 fn is_glob_match(glob: &str, text: &str) -> bool {
-    let (glob, text) = (glob.as_bytes(), text.as_bytes());
-    let (mut in_glob, mut in_text) = (0, 0);
+    let glob = glob.as_bytes();
+    let text = text.as_bytes();
+    let mut in_glob = 0;
+    let mut in_text = 0;
     // After a mismatch, only the last `*` needs to take one more character.
     let mut after_star = None;
 

@@ -38,7 +38,7 @@ pub(super) fn of(rules: &Rules, metrics: &[Metric<'_>]) -> Vec<Sample> {
         .collect()
 }
 
-/// The first rule that matches decides, also if it yields no sample.
+/// The sample for an attribute. The first rule that matches decides, also if it yields no sample.
 fn sample_of(rules: &Rules, attribute: &Attribute<'_>) -> Option<Sample> {
     let mbean = &attribute.metric.mbean;
     let snake_case_name = snake_case(&attribute.name);
@@ -94,14 +94,16 @@ fn sample_of(rules: &Rules, attribute: &Attribute<'_>) -> Option<Sample> {
     })
 }
 
-/// Such as `kafka.server<type=MetadataLoader, name=CurrentControllerId><>Value`.
+/// The text that the patterns match, such as `kafka.server<type=MetadataLoader,
+/// name=CurrentControllerId><>Value`.
 fn source(mbean: &ObjectName, attribute: &str) -> String {
     let properties = mbean.properties.iter();
     let properties = Vec::from_iter(properties.map(|(key, value)| format!("{key}={value}")));
     format!("{}<{}><>{attribute}", mbean.domain, properties.join(", "))
 }
 
-/// The first property of the MBean becomes a part of the name, and the others become labels.
+/// The name and the labels in the exporter's default format: the first property of the MBean
+/// becomes a part of the name, and the others become labels.
 fn default_format(mbean: &ObjectName, attribute: &str) -> (String, Vec<(String, String)>) {
     let mut properties = mbean.properties.iter().cloned();
     let (_, first) = properties.next().unwrap_or_default();
@@ -111,7 +113,7 @@ fn default_format(mbean: &ObjectName, attribute: &str) -> (String, Vec<(String, 
     )
 }
 
-/// `99thPercentile` gives `99th_percentile`.
+/// Converts a name to snake case: `99thPercentile` gives `99th_percentile`.
 fn snake_case(name: &str) -> String {
     let mut converted = String::with_capacity(name.len());
     let mut is_in_word = false;
