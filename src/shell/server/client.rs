@@ -21,18 +21,19 @@ pub(crate) struct Peer {
     /// The name of the listener.
     pub(crate) listener: Arc<str>,
     pub(crate) protocol: SecurityProtocol,
-    /// From its certificate or its login; ANONYMOUS without either.
+    /// The principal from the client's certificate or SASL authentication; ANONYMOUS without
+    /// either.
     pub(crate) principal: Principal,
-    /// The state of its login, on a SASL listener.
+    /// The state of the client's SASL authentication, on a SASL listener.
     pub(crate) login: Option<Box<LoginState>>,
-    /// For logs only (KIP-511).
+    /// What the client reports about itself (KIP-511). It is used only in logs.
     pub(crate) client: ClientInfo,
-    /// Set by its first heartbeat or fetch.
+    /// Counts this connection for its broker, from the first heartbeat or fetch on.
     pub(crate) link: Option<Link>,
 }
 
 impl Peer {
-    /// A client that has not sent anything yet.
+    /// Creates the state of a client that has not sent anything yet.
     pub(crate) fn new(
         address: SocketAddr,
         listener: Arc<str>,
@@ -87,13 +88,13 @@ impl Peer {
 /// What a client reports about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ClientInfo {
-    /// Of the last request.
+    /// The client id in the header of the last request.
     pub(crate) client_id: Option<String>,
-    /// From ApiVersions, as name and version.
+    /// The name and the version of the client software, from ApiVersions.
     pub(crate) software: Option<(String, String)>,
 }
 
-/// On one line and short, whatever the client sent.
+/// The text is one short line, whatever the client sent.
 impl std::fmt::Display for ClientInfo {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match &self.client_id {

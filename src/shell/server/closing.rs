@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Warnings that are logged at once.
+/// How many warnings may be logged in a burst.
 const BURST: u32 = 20;
-/// After that, one more is logged in each period.
+/// After a burst, one more warning may be logged in each period of this length.
 const PERIOD: Duration = Duration::from_secs(1);
 
 /// Why a connection ends.
@@ -31,7 +31,7 @@ pub struct Warnings {
 
 #[derive(Debug)]
 struct Limit {
-    /// Warnings that may be logged now.
+    /// How many warnings may be logged now.
     left: u32,
     refilled: Instant,
     suppressed: u64,
@@ -74,7 +74,8 @@ impl Warnings {
 }
 
 impl Limit {
-    /// Takes one warning. Returns how many were suppressed before; `None` suppresses this one too.
+    /// Takes one warning from the allowance. Returns how many were suppressed before it, or `None`
+    /// if this warning is suppressed too.
     fn take(&mut self, now: Instant) -> Option<u64> {
         let periods = now.saturating_duration_since(self.refilled).as_millis() / PERIOD.as_millis();
         if periods > 0 {

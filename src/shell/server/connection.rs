@@ -24,19 +24,20 @@ use super::limits::budget::{
 };
 use crate::wire::frame::{self, LENGTH_BYTES};
 
-/// Requests of one connection that may wait for their responses.
+/// The most requests of one connection that may wait for their responses.
 pub(crate) const IN_FLIGHT_MAX: u32 = 16;
 /// How much memory a large request reserves at a time.
 const GROW_BYTES: usize = 256 * 1024;
-/// The buffer of an idle connection.
+/// The size of the read buffer of an idle connection.
 const READ_BYTES_MIN: usize = 1024;
-/// Longer frames take the buffer with them, so that it stays small.
+/// After a frame longer than this, the connection gets a new read buffer, so that it does not keep
+/// a large one.
 const BUFFER_KEPT_BYTES: usize = 64 * 1024;
 /// How long a client may take for its first login.
 const LOGIN_TIME_MAX: Duration = Duration::from_secs(30);
 /// If commits are slow, further bulk requests start after this time, to share the next commit.
 const BULK_TURN_MAX: Duration = Duration::from_millis(250);
-/// The idle time without `connections.max.idle.ms`.
+/// The idle timeout if `connections.max.idle.ms` sets none.
 const FOREVER: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// A response that can be sent.
@@ -45,9 +46,9 @@ pub(crate) struct ResponseFrame {
     pub(crate) bytes: Bytes,
     /// How long the client is throttled afterwards: nothing is read from it.
     pub(crate) mute_ms: u32,
-    /// Memory that the request did not reserve.
+    /// The memory for this response beyond what its request has reserved.
     pub(crate) memory: Reservation,
-    /// The connection is closed afterwards, for this reason.
+    /// If set, the connection is closed after this response, for this reason.
     pub(crate) then_close: Option<String>,
 }
 
@@ -79,7 +80,7 @@ pub(crate) struct Cost {
     /// The next request is not read before the response is sent.
     pub(crate) blocks_next: bool,
     pub(crate) work: Option<HeavyWork>,
-    /// It also needs a turn of [`HeavyWork::Bulk`].
+    /// Whether the request also needs a turn of [`HeavyWork::Bulk`].
     pub(crate) is_bulk: bool,
 }
 
@@ -106,12 +107,12 @@ pub(crate) struct ConnectionLimits {
     pub(crate) frame_bytes_max: usize,
     /// `connections.max.idle.ms`.
     pub(crate) idle_max: Option<Duration>,
-    /// From the first byte of a frame to the last, in both directions.
+    /// The longest time from the first byte of a frame to the last, in both directions.
     pub(crate) frame_time_max: Duration,
     pub(crate) budget: Budget,
 }
 
-/// The state that both loops share.
+/// The state that the request loop and the response loop of a connection share.
 struct Pipeline {
     /// One permit for each request that waits for its response.
     slots: Semaphore,
@@ -135,7 +136,7 @@ struct Started<'a> {
     _bulk_turn: Option<oneshot::Sender<()>>,
 }
 
-/// Ends the turn when the result is dropped, or after [`BULK_TURN_MAX`].
+/// Holds a bulk turn until the returned sender is dropped, but at most for [`BULK_TURN_MAX`].
 fn limit_bulk_turn(turn: OwnedSemaphorePermit) -> oneshot::Sender<()> {
     let (holder, dropped) = oneshot::channel();
     tokio::spawn(async move {
@@ -312,7 +313,8 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         }
     }
 
-    /// For a read between two requests.
+    /// Checks the result of a read between two requests. The end of the stream or an error closes
+    /// the connection.
     fn check_read(&mut self, read: std::io::Result<usize>) -> Result<(), Closing> {
         if matches!(read, Ok(1..)) {
             return Ok(());
@@ -331,7 +333,7 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         login.is_some_and(|login| !login.has_session())
     }
 
-    /// When the connection is closed without a request.
+    /// The time at which the connection is closed if no request arrives.
     fn idle_deadline(&self) -> Instant {
         let idle_max = self.limits.idle_max.unwrap_or(FOREVER);
         if self.pipeline.slots.available_permits() < IN_FLIGHT_MAX as usize {
@@ -351,12 +353,13 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
     }
 
     fn idle_reason(&self) -> Closing {
-        match self.must_log_in() {
-            true => Closing::Garbage(format!(
+        if self.must_log_in() {
+            Closing::Garbage(format!(
                 "not authenticated within {} s",
                 LOGIN_TIME_MAX.as_secs()
-            )),
-            false => quiet("idle for too long"),
+            ))
+        } else {
+            quiet("idle for too long")
         }
     }
 
@@ -402,13 +405,15 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
     fn take_frame(&mut self) -> Result<Option<Bytes>, Closing> {
         let bytes_max = self.peer.frame_bytes_max(self.limits.frame_bytes_max);
         let is_token = self.peer.awaits_raw_token();
-        let length = match is_token {
-            true => frame::frame_length(&self.buffer, bytes_max),
-            false => frame::request_length(&self.buffer, bytes_max),
+        let length = if is_token {
+            frame::frame_length(&self.buffer, bytes_max)
+        } else {
+            frame::request_length(&self.buffer, bytes_max)
         };
-        let key = match bytes_max == self.limits.frame_bytes_max {
-            true => "socket.request.max.bytes",
-            false => "sasl.server.max.receive.size",
+        let key = if bytes_max == self.limits.frame_bytes_max {
+            "socket.request.max.bytes"
+        } else {
+            "sasl.server.max.receive.size"
         };
         let length = length.map_err(|fault| match fault {
             frame::FrameFault::TooLarge { .. } => format!("{fault} ({key})"),
@@ -417,19 +422,23 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         let Some(length) = length.map_err(Closing::Garbage)? else {
             return Ok(None);
         };
+
+        // The header is checked as soon as it has arrived. A raw SASL token has none.
         let header = LENGTH_BYTES..LENGTH_BYTES + frame::HEADER_BYTES_MIN;
-        if let Some(header) = self.buffer.get(header).filter(|_| !is_token) {
+        if !is_token && let Some(header) = self.buffer.get(header) {
             self.service.admit(self.peer, header)?;
         }
         if self.buffer.len() < LENGTH_BYTES + length {
             return Ok(None);
         }
+
         if self.buffer.len() == LENGTH_BYTES + length && self.buffer.capacity() <= READ_BYTES_MIN {
             // A copy of a small request costs less than a new buffer.
             let frame = Bytes::copy_from_slice(&self.buffer[LENGTH_BYTES..]);
             self.buffer.clear();
             return Ok(Some(frame));
         }
+
         let mut frame = self.buffer.split_to(LENGTH_BYTES + length);
         if length > BUFFER_KEPT_BYTES || self.buffer.is_empty() {
             self.buffer = BytesMut::from(&self.buffer[..]);
@@ -467,9 +476,11 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         cost: Cost,
         mut memory: Reservation,
     ) -> Result<(), Closing> {
-        let (pipeline, limits) = (self.pipeline, self.limits);
+        let pipeline = self.pipeline;
+        let limits = self.limits;
         let slot = pipeline.slots.acquire().await.ok();
         let budget = &limits.budget;
+
         let mut bulk_turn = None;
         if cost.is_bulk {
             let turn = self.wait_for_turn(HeavyWork::Bulk, &memory).await?;
@@ -489,6 +500,7 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
             }
         };
         drop(working);
+
         self.blocks_next = cost.blocks_next;
         // Without a receiver the connection has ended.
         let _ = self.responses.send(Started {

@@ -7,7 +7,7 @@ pub use kraftd_core::node::{Answer, Published, Request};
 use kraftd_core::types::NodeId;
 use tokio::sync::oneshot;
 
-/// The core's queue is full: returns the request.
+/// The error for a full queue of the core. It gives the request back to the caller.
 #[derive(Debug)]
 pub struct Busy(pub Box<Request>);
 
@@ -28,7 +28,7 @@ pub trait Core: Send + Sync + 'static {
         Duration::MAX
     }
 
-    /// See [`kraftd_core::controller::safeguards::CrashSignal::Disconnected`].
-    /// It follows the requests of those connections.
+    /// Sends [`kraftd_core::controller::safeguards::CrashSignal::Disconnected`] to the core. The
+    /// signal arrives after the requests of the closed connections.
     fn disconnected(&self, _broker: NodeId) {}
 }

@@ -9,11 +9,11 @@ use kraftd_core::{controller, raft};
 
 use super::core::{Core, Request};
 
-/// For heartbeats and for fetches: the open connections, and whether the broker closed the last
-/// one.
+/// One pair for a broker's heartbeat connections and one for its fetch connections: how many are
+/// open, and whether the broker closed the last one.
 type Counts = [(usize, bool); 2];
 
-/// Has an entry for each broker with an open connection.
+/// The connection counts of each broker that has an open connection.
 #[derive(Clone, Default)]
 pub(crate) struct Links(Arc<Mutex<HashMap<NodeId, Counts>>>);
 
@@ -31,7 +31,8 @@ impl Links {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// `None` unless the request, which was permitted, is a heartbeat or the fetch of a node.
+    /// Starts to count the connection of an authorized request. Returns `None` unless the request
+    /// is a heartbeat or the fetch of a node.
     pub(crate) fn open(&self, core: &Arc<dyn Core>, request: &Request) -> Option<Link> {
         let (broker, kind) = match request {
             Request::Controller {
@@ -56,7 +57,8 @@ impl Links {
 }
 
 impl Link {
-    /// A read has found the end of the stream, or this error. A timeout is only silence.
+    /// Ends the link after a read has found the end of the stream, or `error`. A timeout does not
+    /// count as a close by the broker.
     pub(crate) fn end(mut self, error: Option<&io::Error>) {
         use io::ErrorKind::{ConnectionReset, UnexpectedEof};
         self.is_closed_by_broker =

@@ -25,11 +25,11 @@ use crate::net::{Stream, Tls};
 
 /// The pause after the system refused a connection, mostly for lack of file descriptors.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
-/// How often a listener logs at most why it accepts no connections.
+/// A listener logs why it accepts no connections at most once in this period.
 const LOG_PERIOD: Duration = Duration::from_secs(60);
 /// How long a TLS handshake may take.
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(15);
-/// How a client begins: with a TLS handshake, or with the length of a request.
+/// The possible first bytes from a client: that of a TLS handshake, and that of a request's length.
 const CLIENT_FIRST_BYTES: [u8; 2] = [0x16, 0];
 
 /// A bound socket, so that its port is known.
@@ -42,7 +42,7 @@ pub(crate) struct BoundListener {
     pub(crate) security: ListenerSecurity,
     pub(crate) slots: Arc<Slots>,
     pub(crate) rate: Arc<Rate>,
-    /// The configuration file's limits of connections and of their rate.
+    /// The listener's connection limit and connection rate limit in the static config.
     pub(crate) file_limits: (u32, u32),
 }
 
@@ -124,10 +124,14 @@ pub(crate) async fn run<S: Service>(
     let mut tasks = JoinSet::new();
     let mut not_before = Instant::now();
     let mut failures = 0_u64;
-    let (mut full, mut failed) = (LogLimit::default(), LogLimit::default());
+    let mut full_log_limit = LogLimit::default();
+    let mut failure_log_limit = LogLimit::default();
+
     while !*stop.borrow() {
         tokio::select! {
-            accepted = accept(&bound, &shared.limits, not_before, &mut full) => match accepted {
+            accepted = accept(
+                &bound, &shared.limits, not_before, &mut full_log_limit,
+            ) => match accepted {
                 Ok((stream, address, slots)) => {
                     let now = Instant::now();
                     let delay = shared.limits.rate.take(now).max(bound.rate.take(now));
@@ -137,7 +141,7 @@ pub(crate) async fn run<S: Service>(
                 Err(error) => {
                     failures += 1;
                     not_before = Instant::now() + ACCEPT_RETRY;
-                    if failed.allows(Instant::now()) {
+                    if failure_log_limit.allows(Instant::now()) {
                         tracing::warn!(
                             "Listener {} cannot accept connections: {error} ({failures} failures \
                              since the start){}",
@@ -151,6 +155,7 @@ pub(crate) async fn run<S: Service>(
             changed = stop.changed() => if changed.is_err() { break },
         }
     }
+
     drop(bound);
     while let Some(ended) = tasks.join_next().await {
         log_panic(ended, &shared.stats);

@@ -23,11 +23,11 @@ use crate::net::{aside, wall_clock};
 use crate::wire::api_table;
 use crate::wire::frame::API_VERSIONS_KEY;
 
-/// SaslHandshake.
+/// The API key of SaslHandshake.
 pub(crate) const HANDSHAKE_KEY: i16 = 17;
-/// SaslAuthenticate.
+/// The API key of SaslAuthenticate.
 pub(crate) const AUTHENTICATE_KEY: i16 = 36;
-/// The shortest time between two repeated logins, as in Java.
+/// The shortest time between two re-authentications of a connection, as in Java.
 const AGAIN_MIN: Duration = Duration::from_secs(1);
 
 /// The SASL settings of a listener.
@@ -45,7 +45,7 @@ pub(crate) struct LoginState {
     phase: Phase,
     /// The last successful login.
     session: Option<Session>,
-    /// When the client started to log in again last.
+    /// When the client last started a re-authentication.
     repeated: Option<Instant>,
 }
 
@@ -70,7 +70,7 @@ struct Session {
     ends: Option<Instant>,
 }
 
-/// The result of a token.
+/// The result of processing one SASL token of the client.
 pub(crate) enum Outcome {
     /// The exchange continues.
     Challenge(Vec<u8>),
@@ -78,9 +78,9 @@ pub(crate) enum Outcome {
     Done(Vec<u8>, i64),
     /// The login failed.
     Failed {
-        /// For the client, in Kafka's words.
+        /// The error message for the client, in Kafka's words.
         message: String,
-        /// For the log.
+        /// The reason for the failure, for the log.
         reason: String,
     },
 }
@@ -254,12 +254,13 @@ impl LoginState {
     }
 }
 
-/// A principal as Java prints it here.
+/// Formats a principal as Java does in its messages about re-authentication.
 fn dotted(principal: &Principal) -> String {
     format!("{}.{}", principal.kind, principal.name)
 }
 
-/// One line for each login, at debug: at info a busy listener would fill the log.
+/// Logs a successful authentication. The level is debug, because a busy listener would fill the log
+/// at info.
 pub(crate) fn log_success(address: SocketAddr, listener: &str, state: &LoginState) {
     if let Some(session) = &state.session {
         tracing::debug!(

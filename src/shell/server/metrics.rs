@@ -41,7 +41,7 @@ pub struct Stats {
     pub panicked: AtomicU64,
 }
 
-/// Frames in one direction.
+/// The counters of the frames in one direction.
 #[derive(Debug, Default)]
 pub struct Traffic {
     pub frames: AtomicU64,
@@ -76,7 +76,7 @@ impl ApiMetrics {
     }
 }
 
-/// The time since the first call.
+/// The current instant, measured from the first call of this function.
 fn now() -> Instant {
     static START: LazyLock<tokio::time::Instant> = LazyLock::new(tokio::time::Instant::now);
     Instant(u64::try_from(START.elapsed().as_millis()).unwrap_or(u64::MAX))

@@ -88,7 +88,9 @@ impl std::fmt::Display for BindError {
             }
             _ => "correct host and port in listeners",
         };
-        let (listener, address) = (quote(&self.listener), quote(&self.address));
+
+        let listener = quote(&self.listener);
+        let address = quote(&self.address);
         let error = &self.error;
         write!(
             f,

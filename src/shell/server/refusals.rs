@@ -9,16 +9,18 @@ use kraftd_core::types::report::{Attempt, Refusal, Stage};
 use kraftd_core::types::{NodeId, OneLine, Timestamp};
 use tokio::time::Instant;
 
-/// For each stage.
+/// The most series of refusals that are kept for each stage.
 const SERIES_MAX: usize = 64;
 const REPORTED_MAX: usize = 4;
 const NAME_BYTES_MAX: usize = 120;
 const REASON_BYTES_MAX: usize = 400;
-/// A Java broker can exit after its first refusal, so one attempt of a node is enough.
+/// A series is reported from this many refusals on. If it names a node, one is enough, because a
+/// Java broker can exit after its first refusal.
 const REPEATS_MIN: u64 = 3;
-/// A broker tries again within half of its session.
+/// A series has stopped after this time without a refusal. A broker retries within half of its
+/// session.
 const PAUSE: Duration = Duration::from_secs(10);
-/// An operator often looks only after the client has given up.
+/// How long a stopped series is kept. An operator often looks only after the client has given up.
 const KEPT: Duration = Duration::from_secs(600);
 
 pub fn refusals() -> MutexGuard<'static, Refusals> {
@@ -32,7 +34,7 @@ pub struct Refusals([Share; Stage::ALL.len()]);
 #[derive(Default)]
 struct Share {
     series: Vec<Series>,
-    /// The sum of the displaced series.
+    /// The sum of the series that were displaced to make room for new ones.
     rest: Option<Series>,
 }
 
@@ -42,7 +44,7 @@ struct Series {
     count: u64,
     first: Instant,
     last: Instant,
-    /// Such refusals are normal for this long.
+    /// How long refusals of this kind are normal, and so are not reported.
     grace: Duration,
 }
 
@@ -84,12 +86,13 @@ impl Share {
     }
 }
 
-/// One short line, whatever the client has sent.
+/// Turns text from a client into one line, and cuts it after `bytes_max` bytes.
 fn shorten(text: &str, bytes_max: usize) -> String {
     let line = OneLine(&text[..text.ceil_char_boundary(bytes_max + 1)]).to_string();
-    match line.len() > bytes_max {
-        true => format!("{}...", &line[..line.floor_char_boundary(bytes_max)]),
-        false => line,
+    if line.len() > bytes_max {
+        format!("{}...", &line[..line.floor_char_boundary(bytes_max)])
+    } else {
+        line
     }
 }
 
@@ -119,41 +122,47 @@ impl Refusals {
         !is_full
     }
 
-    /// The node has registered, so its mistake is mended.
+    /// Forgets the refusals of a node that has registered, because their cause is fixed.
     pub(super) fn forget(&mut self, node: NodeId) {
         for share in &mut self.0 {
             share.series.retain(|it| it.attempt.node != Some(node));
         }
     }
 
-    /// `wall` is the time of day at `now`.
+    /// Lists the notable series of refusals. `wall` is the wall-clock time at `now`.
     pub fn report(&mut self, own: NodeId, now: Instant, wall: Timestamp) -> Vec<Refusal> {
         let time = |at| Timestamp(wall.0 - now.duration_since(at).as_millis() as i64);
-        let refusal = |it: &Series, is_rest| Refusal {
+        let refusal = |series: &Series, is_rest| Refusal {
             controller: own,
-            attempt: it.attempt.clone(),
-            count: it.count,
-            first: time(it.first),
-            last: time(it.last),
-            goes_on: it.count >= REPEATS_MIN && now - it.last <= PAUSE,
+            attempt: series.attempt.clone(),
+            count: series.count,
+            first: time(series.first),
+            last: time(series.last),
+            goes_on: series.count >= REPEATS_MIN && now - series.last <= PAUSE,
             is_rest,
         };
-        let mut all = Vec::new();
+
+        let mut refusals = Vec::new();
         for share in &mut self.0 {
             share.expire(now);
             share
                 .series
-                .sort_by_key(|it| Reverse((it.is_notable(), it.weight(now))));
+                .sort_by_key(|series| Reverse((series.is_notable(), series.weight(now))));
+
             let mut rest = share.rest.clone();
-            for (rank, it) in share.series.iter().enumerate() {
-                match it.is_notable() && rank < REPORTED_MAX {
-                    true => all.push(refusal(it, false)),
-                    false => it.clone().add_to(&mut rest),
+            for (rank, series) in share.series.iter().enumerate() {
+                if series.is_notable() && rank < REPORTED_MAX {
+                    refusals.push(refusal(series, false));
+                } else {
+                    series.clone().add_to(&mut rest);
                 }
             }
-            all.extend(rest.filter(Series::is_notable).map(|it| refusal(&it, true)));
+            refusals.extend(
+                rest.filter(Series::is_notable)
+                    .map(|series| refusal(&series, true)),
+            );
         }
-        all
+        refusals
     }
 }
 

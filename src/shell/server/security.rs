@@ -15,7 +15,7 @@ use crate::net::{SelfTest, Tls, oauth};
 #[derive(Clone, Default)]
 pub struct Security {
     listeners: BTreeMap<String, ListenerSecurity>,
-    /// For connections to other controllers.
+    /// The TLS and SASL config of connections to other controllers.
     pub outgoing: Outgoing,
 }
 
@@ -24,7 +24,7 @@ pub struct Security {
 pub(crate) struct ListenerSecurity {
     pub(crate) tls: Option<Tls>,
     pub(crate) sasl: Option<Arc<SaslListener>>,
-    /// It accepts connections only once the access control entries are current.
+    /// Whether the listener accepts connections only once the ACLs are current.
     pub(crate) opens_late: bool,
 }
 
@@ -120,8 +120,8 @@ fn take<T>(
     }
 }
 
-/// Only the first controller listener is a client, too. The others may have a trust store just for
-/// their clients.
+/// The certificate self-test of a listener. Only the first controller listener has one, because
+/// only it is a client too. The others may have a truststore just for their clients.
 fn self_test(config: &Config, endpoint: &Endpoint) -> Option<SelfTest> {
     let advertised = config.advertised_listeners.first();
     let advertised = advertised.filter(|it| it.name == endpoint.name)?;

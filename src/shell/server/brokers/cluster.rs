@@ -19,7 +19,7 @@ use crate::wire::shapes;
 
 /// The bit of DESCRIBE_CONFIGS among the authorized operations.
 const MAY_DESCRIBE_CONFIGS: i32 = 1 << 10;
-/// In a filter for ACLs.
+/// The code in an ACL filter that matches any value.
 const ANY: i8 = 1;
 
 /// A topic in the response to Metadata, which lacks the eligible leader replicas.
@@ -77,7 +77,8 @@ impl Connection {
             .map(|response| response.topics.into_iter().filter_map(ListedTopic::of)))
     }
 
-    /// The broker logs each name on which the user lacks DESCRIBE, and creates no topic.
+    /// Sends Metadata for the topics in `names`. The broker logs each name on which the principal
+    /// lacks DESCRIBE, and creates no topic.
     async fn list_named(&mut self, names: &[String]) -> Result<m::MetadataResponse, PeerError> {
         let topics = names.iter().map(|name| {
             MetadataRequestTopic::default().with_name(Some(m::TopicName(name.clone().into())))
@@ -100,7 +101,7 @@ impl Connection {
             .collect())
     }
 
-    /// By partition.
+    /// The leader of each partition of `topic`, by partition index.
     pub(super) async fn list_leaders(
         &mut self,
         topic: &str,
@@ -127,7 +128,7 @@ impl Connection {
             .collect())
     }
 
-    /// `None` before Kafka 4.0.
+    /// Lists the fenced brokers. Returns `None` for a broker before Kafka 4.0.
     pub async fn list_fenced_brokers(&mut self) -> Result<Option<Cluster>, PeerError> {
         if !self.supports(apis::LIST_FENCED) {
             return Ok(None);
@@ -144,7 +145,7 @@ impl Connection {
         Ok(Cluster::of(&response).ok())
     }
 
-    /// Needs DESCRIBE on the cluster. The records have no ids.
+    /// Lists the ACLs, as records without ids. Needs DESCRIBE on the cluster.
     pub async fn list_acls(
         &mut self,
     ) -> Result<Result<Vec<AccessControlEntryRecord>, ErrorCode>, PeerError> {

@@ -36,7 +36,7 @@ impl Kept {
         lock(&self.connections).remove(&purpose).map(|it| it.1)
     }
 
-    /// Closes the connection if too many are kept.
+    /// Keeps a connection for the next query, or closes it if too many are kept.
     pub(super) fn put(self: &Arc<Self>, purpose: Purpose, connection: Identified) {
         let mut all = lock(&self.connections);
         if all.len() < self.count_max {

@@ -23,19 +23,19 @@ use crate::wire::raft::client_requests::{self as apis, Api};
 use crate::wire::raft::client_responses::Garbage;
 use crate::wire::shapes;
 
-/// Beyond these limits, a broker's report of its directories is invalid.
+/// A broker's report of its log directories is invalid beyond this limit and the following ones.
 const DIRECTORIES_MAX: usize = 256;
 const VOLUME_BYTES_MAX: i64 = i64::MAX / 1_000;
 const NAME_BYTES_MAX: usize = 249;
-/// A service may hide the sizes of its volumes.
+/// The size that a managed service reports if it hides the sizes of its volumes.
 const UNKNOWN_SIZE: i64 = -1;
 
-/// A topic and an index.
+/// A topic name and a partition index.
 pub type Position = (String, i32);
 /// The replicas that each reassignment adds, and those that it removes.
 pub type Reassignments = BTreeMap<Position, [Vec<i32>; 2]>;
 
-/// Some partitions, each with the name of its topic.
+/// One page of a listing of partitions, each with the name of its topic.
 pub struct Page {
     pub partitions: Vec<(String, PartitionRecord)>,
     pub next: Option<Position>,
@@ -63,7 +63,8 @@ impl Connection {
         }
     }
 
-    /// Without `topics`, of all. The broker then logs each topic on which the user lacks DESCRIBE.
+    /// Lists one page of the partitions of `topics`. Without `topics` it lists those of all topics,
+    /// and the broker logs each topic on which the principal lacks DESCRIBE.
     pub async fn list_partitions(
         &mut self,
         topics: &[String],
@@ -106,7 +107,8 @@ impl Connection {
         Ok(Page { partitions, next })
     }
 
-    /// Needs DESCRIBE on the cluster, and an active controller.
+    /// Lists the reassignments in progress. Needs DESCRIBE on the cluster, and an active
+    /// controller.
     pub async fn list_reassignments(
         &mut self,
     ) -> Result<Result<Reassignments, ErrorCode>, PeerError> {
@@ -138,21 +140,21 @@ impl Connection {
                 "brokers before Kafka 4.0 do not report this".to_owned(),
             )));
         }
-        let (mut codes, shape) = (
-            BTreeMap::new(),
-            std::slice::from_ref(&shapes::GROUPS_RESPONSE),
-        );
-        for some in <[_; 2]>::from(names.split_at(names.len().min(1)))
+
+        let mut codes = BTreeMap::new();
+        let shape = std::slice::from_ref(&shapes::GROUPS_RESPONSE);
+        for batch in <[_; 2]>::from(names.split_at(names.len().min(1)))
             .into_iter()
-            .filter(|some| !some.is_empty())
+            .filter(|batch| !batch.is_empty())
         {
-            let groups = some
+            let groups = batch
                 .iter()
                 .map(|name| m::GroupId((*name).to_owned().into()));
             let request = m::DescribeGroupsRequest::default().with_groups(groups.collect());
             let response: m::DescribeGroupsResponse = self
                 .call_large(apis::DESCRIBE_GROUPS, &request, shape)
                 .await?;
+
             codes.extend(
                 response
                     .groups
@@ -166,6 +168,7 @@ impl Connection {
                 return Ok(Err(Reason::Denied(Right::DescribeGroups)));
             }
         }
+
         Ok(names
             .iter()
             .map(|name| codes.get(*name).copied().ok_or(Reason::Unanswered))
@@ -232,7 +235,8 @@ impl Connection {
         Ok(all.collect())
     }
 
-    /// For a response with one of `shapes`, and more elements than controllers send.
+    /// Sends a request whose response has one of `shapes`, and may have more elements than a
+    /// response of a controller.
     pub(super) async fn call_large<M: Decodable>(
         &mut self,
         api: Api,
@@ -259,14 +263,17 @@ pub(super) fn decode<M: Decodable>(
     M::decode(&mut body, version).map_err(|error| Garbage(error.to_string()))
 }
 
-/// An elastic file system reports the highest number as its size.
+/// Converts the report of one log directory; `None` if its sizes are invalid. The sizes are capped,
+/// because an elastic file system reports the highest number as its size.
 fn directory(result: &m::describe_log_dirs_response::DescribeLogDirsResult) -> Option<Directory> {
     let cut = |text: &str| text[..text.floor_char_boundary(NAME_BYTES_MAX)].to_owned();
-    let (mut topics, mut copies) = (Vec::new(), Vec::new());
+    let mut topics = Vec::new();
+    let mut copies = Vec::new();
     for topic in &result.topics {
         let sizes = |is_copy: bool| {
-            let all = topic.partitions.iter();
-            all.filter(move |replica| replica.is_future_key == is_copy)
+            let replicas = topic.partitions.iter();
+            replicas
+                .filter(move |replica| replica.is_future_key == is_copy)
                 .map(|replica| {
                     let bytes = replica.partition_size.clamp(0, VOLUME_BYTES_MAX);
                     (replica.partition_index, bytes)
@@ -278,6 +285,7 @@ fn directory(result: &m::describe_log_dirs_response::DescribeLogDirsResult) -> O
             .reduce(i64::saturating_add);
         copies.extend(copied.map(|bytes| (cut(&topic.name), bytes)));
     }
+
     let is_offline = result.error_code != 0;
     let is_hidden = result.total_bytes == UNKNOWN_SIZE || result.usable_bytes == UNKNOWN_SIZE;
     let is_valid =
@@ -317,7 +325,7 @@ pub(super) fn ids(brokers: &[m::BrokerId]) -> Vec<i32> {
     brokers.iter().map(|it| it.0).collect()
 }
 
-/// An offline replica is in the lost directory.
+/// The directory id of each replica: the lost directory if it is offline, else unassigned.
 pub(super) fn directories(replicas: &[m::BrokerId], offline: &[m::BrokerId]) -> Vec<Uuid> {
     Vec::from_iter(replicas.iter().map(|id| {
         if offline.contains(id) {

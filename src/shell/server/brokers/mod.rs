@@ -51,16 +51,17 @@ impl BrokerClient {
         }
     }
 
-    /// Exactly one [`Event::LogEnds`] follows.
+    /// Starts a query of a broker's logs. Exactly one [`Event::LogEnds`] follows.
     pub fn query(&self, query: LogQuery) {
-        let (notify, queries) = (Arc::clone(&self.notify), Arc::clone(&self.queries));
+        let notify = Arc::clone(&self.notify);
+        let queries = Arc::clone(&self.queries);
         self.runtime.spawn(aside::run(async move {
             let ends = queries.run(&query).await;
             notify(Event::LogEnds(Box::new(LogAnswer { query, ends })));
         }));
     }
 
-    /// [`Event::Broker`] has the result.
+    /// Starts a probe of a broker's port. The result arrives as [`Event::Broker`].
     pub fn probe(&self, mut probe: PortProbe) {
         let notify = Arc::clone(&self.notify);
         self.runtime.spawn(async move {

@@ -24,17 +24,18 @@ use crate::server::peer::shared::{PeerSettings, lock};
 use crate::wire::log_ends::Edge;
 use crate::wire::raft::client_responses::Garbage;
 
-/// For each response to a running node.
+/// How long a running node waits for each response of a broker.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// A hung disk blocks one of the broker's few threads for each such request, so a running node does
-/// not repeat one.
+/// How long a running node waits for the description of a broker's disks. A hung disk blocks one of
+/// the broker's few threads for each such request, so the node does not repeat one.
 const DISKS_TIMEOUT: Duration = Duration::from_secs(1_800);
-/// A new right or a new user takes effect within this time.
+/// The longest backoff that remains after [`Pool::forget_refusals`]. A new ACL or new credentials
+/// take effect within this time.
 const RETRY: Duration = Duration::from_secs(15);
-/// A connection with TLS, SASL and the proof of the id needs at most so many.
+/// The most round trips that opening a connection takes, with TLS, SASL and the proof of the id.
 const OPENING_ROUND_TRIPS: u32 = 12;
 const IDLE_PER_BROKER: usize = 3;
-/// Enough for the sizes of 100,000 replicas.
+/// The largest accepted response. It is enough for the sizes of 100,000 replicas.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 /// A broker, and how to reach it.
@@ -48,8 +49,8 @@ pub struct Target {
 }
 
 impl Target {
-    /// At an address that a broker has just listed. The broker need not prove its id, which takes
-    /// a further right before Kafka 4.4.
+    /// Creates the target for an address that a broker has just listed. The broker need not prove
+    /// its id, which needs a further permission before Kafka 4.4.
     pub fn listed(id: NodeId, address: HostPort) -> Self {
         Self {
             id,
@@ -59,7 +60,7 @@ impl Target {
         }
     }
 
-    /// Otherwise the broker lacks the listener.
+    /// Whether the broker has an address. It has none if it lacks the listener.
     pub const fn has_address(&self) -> bool {
         self.address.is_ok()
     }
@@ -75,9 +76,9 @@ struct Line {
     state: (BrokerEpoch, bool),
     idle: Vec<Identified>,
     pause: Pause,
-    /// The broker has denied its settings, and has logged that.
+    /// Whether the broker has denied access to its configs, and has logged that denial.
     hides_settings: bool,
-    /// With the end of its pause.
+    /// The last failure, with the time at which its backoff ends.
     failure: Option<(Instant, Reason)>,
 }
 
@@ -85,14 +86,15 @@ pub struct Pool {
     settings: PeerSettings,
     disks_timeout: Duration,
     cluster_id: String,
-    /// Without a name, the first listener with the protocol of `settings`.
+    /// The name of the brokers' listener. `None` selects the first listener with the protocol of
+    /// `settings`.
     listener: Option<String>,
     lines: Mutex<HashMap<NodeId, Line>>,
     idle_max: usize,
 }
 
 impl Pool {
-    /// For a series of queries.
+    /// Creates a pool for a series of queries.
     pub fn new(mut settings: PeerSettings, cluster_id: String, listener: Option<String>) -> Self {
         settings.request_timeout = TIMEOUT;
         Self {
@@ -101,7 +103,7 @@ impl Pool {
         }
     }
 
-    /// For queries that no caller repeats, so each has the timeout of `settings`.
+    /// Creates a pool for queries that no caller repeats, so each has the timeout of `settings`.
     pub fn once(settings: PeerSettings, cluster_id: String, listener: Option<String>) -> Self {
         Self {
             disks_timeout: settings.request_timeout,
@@ -142,7 +144,8 @@ impl Pool {
             .ok_or(Reason::Denied(Right::DescribeCluster))
     }
 
-    /// After a denial of the broker's own settings, that question only checks that it answers.
+    /// Sends `question` to a broker. Once the broker has denied access to its configs, a question
+    /// about them only checks that it responds.
     pub async fn describe(&self, to: &Target, question: &Question) -> Described {
         let (_, is_fenced) = to.state;
         let mut open = self.take(to).await.map_err(|why| match why {
@@ -158,7 +161,7 @@ impl Pool {
     }
 
     /// How long the broker takes for ApiVersions, which needs neither a permission nor a disk.
-    /// After a timeout, that is the time until then.
+    /// After a timeout, the result is the time that has passed.
     pub async fn response_time(&self, to: &Target) -> Result<Duration, Reason> {
         // An earlier failure is no measurement.
         if let Some(why) = self.failure(to) {
@@ -219,7 +222,7 @@ impl Pool {
         self.finish(to, open, result)
     }
 
-    /// Shortens each pause, so that a new right or a new user soon takes effect.
+    /// Shortens each backoff, so that a new ACL or new credentials soon take effect.
     pub fn forget_refusals(&self) {
         for line in lock(&self.lines).values_mut() {
             line.hides_settings = false;
@@ -253,7 +256,7 @@ impl Pool {
         work(line)
     }
 
-    /// The failure whose pause still lasts.
+    /// The broker's last failure, if its backoff has not ended yet.
     pub(super) fn failure(&self, to: &Target) -> Option<Reason> {
         let (end, why) = self.line(to, |line| line.failure.clone())?;
         (Instant::now() < end).then_some(why)
@@ -271,13 +274,16 @@ impl Pool {
         if let Some(open) = self.idle(to) {
             return Ok(open);
         }
-        let (settings, recipient) = (&self.settings, self.recipient(to)?);
-        let opened = match to.needs_proof {
-            true => Box::pin(log_ends::attempt(settings, &recipient, RESPONSE_BYTES_MAX)).await,
-            false => Box::pin(Connection::open(settings, &recipient.address))
+
+        let settings = &self.settings;
+        let recipient = self.recipient(to)?;
+        let opened = if to.needs_proof {
+            Box::pin(log_ends::attempt(settings, &recipient, RESPONSE_BYTES_MAX)).await
+        } else {
+            Box::pin(Connection::open(settings, &recipient.address))
                 .await
                 .map(|open| Identified::assumed(open.allowing_slow_responses(), to.id))
-                .map_err(Attempt::from),
+                .map_err(Attempt::from)
         };
         opened.map_err(|attempt| self.fail(to, attempt))
     }
@@ -320,7 +326,8 @@ impl Pool {
     }
 }
 
-/// `None` without the right for the broker's own settings.
+/// Asks a broker what `question` wants to know. Returns `None` without the permission to describe
+/// the broker's configs.
 async fn describe(
     connection: &mut Connection,
     id: NodeId,

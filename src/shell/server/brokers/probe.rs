@@ -17,9 +17,9 @@ use crate::server::peer::{dial, resolver};
 
 /// Limits the sockets of the callers that wait for the result.
 static SLOTS: Semaphore = Semaphore::const_new(8);
-/// The same for first connections, of which many may get no response.
+/// Limits the sockets of first connections, of which many may get no response.
 static FIRST_SLOTS: Semaphore = Semaphore::const_new(8);
-/// A listener in the same network responds in this time.
+/// The time limit of a probe. A listener in the same network responds within it.
 const LIMIT: Duration = Duration::from_millis(400);
 
 /// Opens a connection and closes it. `accepted` becomes the address that accepts, and stands in for
@@ -40,7 +40,7 @@ async fn connect(host: &str, port: u16, accepted: &mut Option<IpAddr>) -> Option
     }
 }
 
-/// The same within [`LIMIT`], which includes the wait for a slot.
+/// Like [`connect`], but within [`LIMIT`], which includes the wait for a slot.
 async fn probe(host: &str, port: u16, mut accepted: Option<IpAddr>) -> PortState {
     let attempt = async {
         let _slot = SLOTS.acquire().await;
@@ -63,7 +63,7 @@ pub(super) async fn for_controller(it: &mut PortProbe) -> PortState {
         .unwrap_or(PortState::Unknown)
 }
 
-/// Waits for a slot, however long that takes.
+/// Finds the state of a port. It waits for a slot, however long that takes.
 pub(super) async fn state(host: &str, port: u16) -> PortState {
     let _slot = FIRST_SLOTS.acquire().await;
     connect(host, port, &mut None)
@@ -71,7 +71,7 @@ pub(super) async fn state(host: &str, port: u16) -> PortState {
         .unwrap_or(PortState::Unknown)
 }
 
-/// In no particular order.
+/// Finds the states of all ports concurrently. The results have no particular order.
 pub async fn port_states(ports: Vec<(NodeId, HostPort)>) -> Vec<(NodeId, HostPort, PortState)> {
     let probes = ports.into_iter().map(|(id, address)| async move {
         let found = state(&address.host, address.port).await;
@@ -80,8 +80,9 @@ pub async fn port_states(ports: Vec<(NodeId, HostPort)>) -> Vec<(NodeId, HostPor
     JoinSet::from_iter(probes).join_all().await
 }
 
-/// The active brokers of which no listener accepts, and one refuses although that of another broker
-/// accepts: the way from here is open then. A restarted broker fetches long before it listens.
+/// The active brokers of which no listener accepts connections, and one refuses them although that
+/// listener of another broker accepts, which shows that the network path is open. A restarted
+/// broker fetches long before it listens.
 pub fn closed_brokers(image: &Image) -> impl Future<Output = BTreeSet<NodeId>> + use<> {
     let brokers = image.brokers().values().filter(|it| it.is_active());
     let endpoints =

@@ -21,18 +21,18 @@ use crate::server::limits::open_files::OpenFiles;
 use crate::server::peer::shared::{PeerSettings, lock};
 use crate::server::security::Security;
 
-/// For each response, unless the client's file has a timeout.
+/// How long to wait for each response of a broker, unless the client config sets a timeout.
 pub const BROKER_TIMEOUT: Duration = Duration::from_secs(10);
-/// A whole query may take as long as so many responses.
+/// A whole query may take this many request timeouts.
 const TIMEOUTS_MAX: u32 = 3;
 /// How long a query may keep others from starting.
 const SLOW_AFTER: Duration = Duration::from_secs(1);
-/// Queries to one registration of a broker. The controller repeats an unanswered one, and two
-/// can be samples.
+/// The most concurrent queries to one registration of a broker. The controller repeats an
+/// unanswered query, and two can be samples.
 const BROKER_QUERIES_MAX: usize = 5;
 
 impl PeerSettings {
-    /// PLAINTEXT, for a process without a client's file.
+    /// The PLAINTEXT settings for a process that has no client config for brokers.
     pub fn for_brokers() -> Self {
         Self {
             node_id: NodeId::NONE,
@@ -44,7 +44,7 @@ impl PeerSettings {
         }
     }
 
-    /// Of outgoing connections.
+    /// The security protocol of outgoing connections.
     pub const fn protocol(&self) -> SecurityProtocol {
         let outgoing = &self.security.outgoing;
         match (&outgoing.tls, &outgoing.login) {
@@ -62,13 +62,14 @@ pub(super) struct Queries {
     first: Semaphore,
     slow: Semaphore,
     slow_after: Duration,
-    /// Each unfinished query holds a reference.
+    /// Counts the queries to each registration of a broker: each unfinished query holds a
+    /// reference.
     brokers: Mutex<HashMap<(NodeId, BrokerEpoch), Weak<()>>>,
     kept: Arc<Kept>,
 }
 
 impl Queries {
-    /// PLAINTEXT without `settings`.
+    /// Creates the runner of queries. It connects with PLAINTEXT if `settings` is `None`.
     pub(super) fn new(settings: Option<PeerSettings>, cluster_id: String) -> Self {
         // Together half of the outgoing connections; a quorum needs few.
         let slots = OpenFiles::current().outgoing_max() as usize / 4;
@@ -85,20 +86,27 @@ impl Queries {
 
     pub(super) async fn run(&self, query: &LogQuery) -> LogEnds {
         self.check_protocol(query.security_protocol)?;
-        let (host, port) = (query.host.clone(), query.port);
         let to = Recipient {
             cluster_id: self.cluster_id.clone(),
             broker: query.broker,
-            address: HostPort { host, port },
+            address: HostPort {
+                host: query.host.clone(),
+                port: query.port,
+            },
         };
-        let (wanted, partitions) = (query.wanted, &query.partitions);
+
+        let wanted = query.wanted;
+        let partitions = &query.partitions;
         let purpose = (query.broker, query.epoch, std::mem::discriminant(&wanted));
         let mut kept = self.kept.take(purpose);
         let work = log_ends::query_over(&mut kept, &self.settings, &to, wanted, partitions);
         let ends = self
             .limit((query.broker, query.epoch), Box::pin(work))
             .await;
-        if let Some(connection) = kept.filter(|_| wanted != Wanted::Extents) {
+
+        if wanted != Wanted::Extents
+            && let Some(connection) = kept
+        {
             self.kept.put(purpose, connection);
         }
         ends
@@ -148,7 +156,7 @@ impl Queries {
         (Arc::strong_count(&running) <= BROKER_QUERIES_MAX).then_some(running)
     }
 
-    /// Holds a slot, and returns if the query has to make way.
+    /// Holds the slot of a query, and returns when the query must make way for others.
     async fn displaced(&self, slot: SemaphorePermit<'_>) {
         loop {
             sleep(self.slow_after).await;

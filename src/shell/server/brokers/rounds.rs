@@ -19,7 +19,8 @@ use super::pool::{Pool, Target};
 /// A broker without an answer for this time is silent. The timeout of the pool is longer, and would
 /// look like a failure.
 const SILENCE: Duration = Duration::from_secs(3);
-/// Enough for a fetch of each follower, and for a no-op record.
+/// The length of the first round. It is enough for a fetch of each follower, and for a no-op
+/// record.
 const FIRST_PAUSE: Duration = Duration::from_millis(600);
 
 /// The result of one round at one broker.
@@ -46,7 +47,7 @@ fn at_broker(id: NodeId, why: &impl std::fmt::Display) -> Reason {
 }
 
 impl Rounds {
-    /// Samples about so many `partitions`.
+    /// Creates the rounds, which sample about as many partitions as `partitions` says.
     pub fn new(pool: Arc<Pool>, partitions: usize) -> Self {
         Self {
             watch: ExternalBrokerMonitor::new(partitions),
@@ -59,7 +60,7 @@ impl Rounds {
         }
     }
 
-    /// Queries of these topics would be denied.
+    /// Excludes topics from the samples, because the brokers would deny their queries.
     pub fn leave_out(&mut self, topics: &BTreeSet<types::Uuid>) {
         topics.iter().for_each(|id| self.watch.exclude_topic(*id));
     }
@@ -102,7 +103,7 @@ impl Rounds {
 
     fn send(&mut self, image: &Image) {
         let mut targets = BTreeMap::new();
-        for broker in image.brokers().values().filter(|own| own.is_active()) {
+        for broker in image.brokers().values().filter(|broker| broker.is_active()) {
             let target = self.pool.target(broker);
             // Each other failure can be a sign of sickness, so it gets no pause here.
             let refusal = self.pool.failure(&target).filter(Reason::is_refusal);
@@ -114,11 +115,17 @@ impl Rounds {
                 Ok(_) => {}
             }
         }
-        let (now, pool) = (self.now(), &self.pool);
+
+        let now = self.now();
+        let pool = &self.pool;
         let mut queries = self.watch.start_round(image, now, |broker: &Broker| {
-            pool.endpoint(broker)
-                .filter(|_| targets.contains_key(&broker.id))
+            if targets.contains_key(&broker.id) {
+                pool.endpoint(broker)
+            } else {
+                None
+            }
         });
+
         for (broker, (epoch, target, to)) in targets {
             let visit = Visit {
                 broker,
@@ -127,8 +134,8 @@ impl Rounds {
                 failure: None,
                 answers: Vec::new(),
             };
-            let own = queries.extract_if(.., |query| query.broker == broker);
-            let work = visit.run(Arc::clone(pool), target, to, own.collect());
+            let broker_queries = queries.extract_if(.., |query| query.broker == broker);
+            let work = visit.run(Arc::clone(pool), target, to, broker_queries.collect());
             self.visits.spawn(Box::pin(work));
         }
     }
@@ -162,7 +169,8 @@ impl Visit {
         queries: Vec<LogQuery>,
     ) -> Self {
         let late = || QueryFailure::Failed("no response in time".to_owned());
-        let (mut kept, settings) = (pool.idle(&target), pool.settings());
+        let mut kept = pool.idle(&target);
+        let settings = pool.settings();
         let address = (&*to.address.host, to.address.port);
         match timeout(SILENCE, metadata_offset(&mut kept, settings, &to)).await {
             Ok(Ok(offset)) if offset >= 0 => self.reaction = OffsetQueryResult::Applied(offset),
@@ -172,14 +180,17 @@ impl Visit {
                 _ => self.failure = Some(late()),
             },
         }
+
         for query in queries {
-            let (wanted, partitions) = (query.wanted, &query.partitions);
+            let wanted = query.wanted;
+            let partitions = &query.partitions;
             let ends = match kept {
                 Some(_) => query_over(&mut kept, settings, &to, wanted, partitions).await,
                 None => Err(late()),
             };
             self.answers.push(LogAnswer { query, ends });
         }
+
         if let Some(open) = kept {
             pool.keep(&target, open);
         } else if let Some(refusal) = self.failure.clone().filter(QueryFailure::is_refusal) {

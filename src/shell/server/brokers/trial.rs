@@ -15,12 +15,14 @@ use crate::server::peer::errors::PeerError;
 use crate::server::peer::shared::PeerSettings;
 use crate::wire::log_ends::Edge;
 
-/// A broker applies a change of the ACLs within this time, unless it lags.
+/// How often to check whether a broker has applied a change of the ACLs. It does so within these
+/// tries, unless it lags.
 const CATCH_UP_TRIES: usize = 10;
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(200);
-/// The response to Metadata lists each partition of these topics.
+/// The most topics in one Metadata request, whose response lists each of their partitions.
 const TOPICS_PER_REQUEST: usize = 50;
-/// Enough for one command of `kafka-acls.sh`. The next trial finds the others.
+/// A trial stops at this many denied topics, which is enough for one command of `kafka-acls.sh`.
+/// The next trial finds the others.
 const DENIED_TOPICS_MAX: usize = 100;
 
 /// How a controller reaches the brokers.
@@ -28,7 +30,8 @@ const DENIED_TOPICS_MAX: usize = 100;
 pub struct Trier {
     pub settings: PeerSettings,
     pub cluster_id: String,
-    /// Without a name, the first listener with the protocol of `settings`.
+    /// The name of the brokers' listener. `None` selects the first listener with the protocol of
+    /// `settings`.
     pub listener: Option<String>,
     pub probes_ports: bool,
     pub sends_queries: bool,
@@ -38,15 +41,18 @@ pub struct Trier {
 impl Trier {
     pub async fn run(&self, broker: &Broker, sample: &Sample) -> Trial {
         let mut trial = Trial::default();
-        for endpoint in broker.endpoints.iter().filter(|_| self.probes_ports) {
-            if trial.has_open_port != Some(true) {
-                let state = probe::state(&endpoint.host, endpoint.port).await;
-                trial.has_open_port = Some(state == PortState::Accepts);
+        if self.probes_ports {
+            for endpoint in &broker.endpoints {
+                if trial.has_open_port != Some(true) {
+                    let state = probe::state(&endpoint.host, endpoint.port).await;
+                    trial.has_open_port = Some(state == PortState::Accepts);
+                }
             }
         }
         if !self.sends_queries {
             return trial;
         }
+
         let listener = self.listener.as_deref();
         match Recipient::of(broker, &self.settings, &self.cluster_id, listener) {
             None => trial.obstacle = Some(Obstacle::NoListener),
@@ -124,20 +130,23 @@ async fn denied_to_checks(
     Ok(denied)
 }
 
-/// A broker logs each denial, so the probe follows only another denial.
+/// Whether the broker denies access to resources that have no ACL; `None` if that is unknown. A
+/// broker logs each denial, so the probe topic is queried only after another denial.
 async fn denies_unlisted(
     open: &mut Identified,
     sample: &Sample,
     trial: &Trial,
 ) -> Result<Option<bool>, PeerError> {
     let is_denied = trial.denies_cluster() || !trial.denied_topics().is_empty();
-    let Some(topic) = sample.probe.filter(|_| is_denied) else {
+    let probe_topic = if is_denied { sample.probe } else { None };
+    let Some(topic) = probe_topic else {
         let has_tried_cluster = sample.is_cluster_unlisted && trial.shows_disks.is_some();
-        return Ok(match has_tried_cluster {
-            true => Some(trial.denies_cluster()),
-            false => (sample.has_unlisted_topic && !is_denied).then_some(false),
-        });
+        if has_tried_cluster {
+            return Ok(Some(trial.denies_cluster()));
+        }
+        return Ok((sample.has_unlisted_topic && !is_denied).then_some(false));
     };
+
     let probe = [QueriedPartition {
         topic: topic.into(),
         topic_id: Uuid::nil(),
@@ -145,6 +154,7 @@ async fn denies_unlisted(
         leader_epoch: 0,
         questions: None,
     }];
+
     // A broker that still has a removed ACL would deny the topic for that reason.
     if !has_caught_up(open, sample).await? {
         return Ok(None);
@@ -164,23 +174,26 @@ async fn has_caught_up(open: &mut Identified, sample: &Sample) -> Result<bool, P
     Ok(false)
 }
 
-/// Returns the terms of each partition that it has read.
+/// Tries to read the sampled logs. Returns the terms of each partition that it could read.
 async fn read_logs(
     open: &mut Identified,
     sample: &Sample,
     trial: &mut Trial,
 ) -> Result<Vec<Terms>, PeerError> {
-    let (partitions, mut read) = (&sample.partitions, Vec::new());
+    let partitions = &sample.partitions;
+    let mut readable_terms = Vec::new();
     let denied = |results: &[Result<LogEnd, NoLogEnd>]| {
-        let all = partitions.iter().zip(results);
-        let denied = all.filter(|(_, found)| **found == Err(NoLogEnd::Denied));
+        let pairs = partitions.iter().zip(results);
+        let denied = pairs.filter(|(_, result)| **result == Err(NoLogEnd::Denied));
         let topics = Vec::from_iter(denied.map(|(partition, _)| partition.topic.to_string()));
         (!topics.is_empty()).then_some(topics)
     };
+
     trial.lacks_topic = partitions.is_empty();
     if trial.lacks_topic {
-        return Ok(read);
+        return Ok(readable_terms);
     }
+
     let ends = log_ends::sample(&mut open.connection, partitions, Edge::End).await?;
     trial.obstacle = denied(&ends).map(Obstacle::NoDescribe);
     if trial.obstacle.is_none() {
@@ -188,7 +201,7 @@ async fn read_logs(
         trial.obstacle = denied(&logs).map(Obstacle::NoRead);
         trial.has_read = Some(logs.iter().any(Result::is_ok));
         let results = sample.terms.iter().zip(&logs);
-        read.extend(results.filter_map(|(terms, log)| log.is_ok().then_some(*terms)));
+        readable_terms.extend(results.filter_map(|(terms, log)| log.is_ok().then_some(*terms)));
     }
-    Ok(read)
+    Ok(readable_terms)
 }

@@ -19,7 +19,7 @@ use crate::server::core::Published;
 use crate::wire::api_table::{Api, TABLE};
 use crate::wire::frame::API_VERSIONS_KEY;
 
-/// Older versions do not have features whose lowest level is 0: old clients reject a 0.
+/// The first version that lists features whose lowest level is 0. Older clients reject a 0.
 const ZERO_FEATURES_SINCE: i16 = 4;
 
 fn is_valid(request: &ApiVersionsRequest, version: i16) -> bool {
@@ -29,7 +29,8 @@ fn is_valid(request: &ApiVersionsRequest, version: i16) -> bool {
     has_identity && (version < 3 || names_software)
 }
 
-/// KIP-511: letters, digits, `-` and `.`; the first and the last are letters or digits.
+/// Whether `text` is a valid software name or version (KIP-511): letters, digits, `-` and `.`, with
+/// a letter or digit at both ends.
 fn is_word(text: &str) -> bool {
     let is_end = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_alphanumeric);
     let is_inner = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.');

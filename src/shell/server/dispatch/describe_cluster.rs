@@ -66,6 +66,8 @@ pub(super) async fn await_election(
     }
 }
 
+/// Builds the response to DescribeCluster.
+///
 /// # Errors
 /// The cluster does not register controllers yet, or this node has no metadata yet. Java reports
 /// the latter as a missing metadata.version, on which its clients give up; they retry after the

@@ -29,7 +29,8 @@ impl fmt::Debug for LogLevels {
 }
 
 impl LogLevels {
-    /// `current` is in effect already; `apply` gets each later change, by one thread at a time.
+    /// Creates the levels from `current`, which is in effect already. `apply` gets each later
+    /// change, from one thread at a time.
     #[must_use]
     pub fn new(current: Loggers, apply: Apply) -> Self {
         let current = Mutex::new(current);
@@ -58,6 +59,7 @@ impl LogLevels {
     ) -> Result<Altered, ApiError> {
         let node = meta.settings.node_id;
         let altered = loggers::take(&self.current(), node, request, is_allowed)?;
+
         // The last change of each logger: a request may name one ten thousand times.
         let changes = altered.changes.iter();
         let changes: IndexMap<&str, &Change> = changes
@@ -66,6 +68,7 @@ impl LogLevels {
         if changes.is_empty() {
             return Ok(altered);
         }
+
         let mut levels = self.lock();
         let before = levels.levels();
         for change in changes.values() {
@@ -78,14 +81,18 @@ impl LogLevels {
             }
             levels.change(change);
         }
+
         let mut summary = Summary::default();
         let after = levels.levels();
-        for logger in changes.keys().map(|it| it.replace("::", ".")) {
+        for logger in changes.keys().map(|logger| logger.replace("::", ".")) {
             if let (Some(old), Some(new)) = (before.get(&logger), after.get(&logger)) {
-                let (logger, old, new) = (Text(&logger), old.name(), new.name());
+                let logger = Text(&logger);
+                let old = old.name();
+                let new = new.name();
                 summary.add(format_args!("logger {logger}: level {old} -> {new}"));
             }
         }
+
         // The change may turn the audit log off or on.
         let was_logged = is_logged();
         let origin = Origin::new(&meta.context, meta.context.request);

@@ -72,7 +72,8 @@ fn invalid_body(api: &Api, version: i16, reason: &dyn std::fmt::Display) -> Clos
 
 /// The API of a request. ApiVersions has a response in every version.
 fn served_api(header: HeaderStart) -> Result<&'static Api, Closing> {
-    let (key, version) = (header.api_key, header.version);
+    let key = header.api_key;
+    let version = header.version;
     let Some(api) = api_table::find(key) else {
         let name = api_table::name(key);
         return Err(garbage(format!(
@@ -80,8 +81,11 @@ fn served_api(header: HeaderStart) -> Result<&'static Api, Closing> {
              broker"
         )));
     };
+
     if !api.serves(version) && key != API_VERSIONS_KEY {
-        let (name, min, max) = (api.name, api.served_min, api.max);
+        let name = api.name;
+        let min = api.served_min;
+        let max = api.max;
         return Err(garbage(format!(
             "unsupported version {version} of {name} ({min} to {max})"
         )));
@@ -111,28 +115,36 @@ impl Service for Dispatch {
         if peer.awaits_raw_token() {
             return Ok((cost, CheckedFrame::Token(body)));
         }
+
         let header = HeaderStart::parse(&mut body).map_err(garbage)?;
-        let (api, version) = (served_api(header)?, header.version);
+        let api = served_api(header)?;
+        let version = header.version;
         let correlation_id = header.correlation_id;
         if !api.serves(version) {
             return Ok((cost, CheckedFrame::UnsupportedVersion(api, header)));
         }
+
         let client_id = frame::parse_header_rest(&mut body, api.is_flexible(version))
             .map_err(|fault| garbage(format!("invalid header of {}: {fault}", api.name)))?;
         let checked = api.check(&body, version);
         let checked = checked.map_err(|error| invalid_body(api, version, &error))?;
-        let mut decoded = checked.as_ref().map_or(0, |it| it.size().decoded_bytes);
+        let mut decoded = checked.as_ref().map_or(0, |body| body.size().decoded_bytes);
         if api.is_envelope() {
             decoded += envelope::inner_bytes(&body);
         }
+
         // Requests of a login have no long lists.
-        let must_log_in = peer.login.as_ref().is_some_and(|it| !it.has_session());
+        let must_log_in = peer
+            .login
+            .as_ref()
+            .is_some_and(|login| !login.has_session());
         if must_log_in && 2 * decoded > FREE_BYTES {
             return Err(garbage(format!(
                 "{} has too many items for a request before authentication",
                 api.name
             )));
         }
+
         // The response may repeat each item.
         cost.bytes += 2 * decoded;
         cost.blocks_next |= api.blocks_next;
@@ -142,6 +154,7 @@ impl Service for Dispatch {
         } else if cost.bytes > FREE_BYTES {
             cost.work = Some(HeavyWork::Decode);
         }
+
         let request = ParsedRequest {
             api,
             version,
@@ -164,12 +177,15 @@ impl Service for Dispatch {
                 return Ok(Response::Ready(response));
             }
         };
+
         // Java's clients log in with an empty one.
         peer.client.client_id = request.client_id.clone().filter(|id| !id.is_empty());
-        let (api, version) = (request.api, request.version);
+        let api = request.api;
+        let version = request.version;
         let meta = self.meta(peer, &request, peer.principal.clone(), peer.address.ip());
         let decoded = decode(request, None, &meta);
         let (responder, call) = decoded.map_err(|error| invalid_body(api, version, &error))?;
+
         if let Some(login) = peer.login.as_ref().filter(|login| login.in_exchange())
             && api.key != login::AUTHENTICATE_KEY
         {
@@ -178,12 +194,14 @@ impl Service for Dispatch {
         if let Err(error) = permissions::check(api, &meta, || self.core.published()) {
             return Ok(Response::Ready(responder.reject(&error)));
         }
+
         if let (Call::Core(request), None) = (&call, &peer.link) {
             peer.link = self.links.open(&self.core, request);
         }
         if let Call::Local(Local::DescribeCluster(request)) = &call {
             describe_cluster::await_election(request, &meta, &*self.core).await;
         }
+
         match call {
             Call::Local(Local::Envelope(envelope)) => {
                 match self.open(peer, responder.correlation_id, envelope) {
@@ -205,7 +223,8 @@ impl Service for Dispatch {
     }
 }
 
-/// Changes of the voters are the only administration that raft executes.
+/// Adds the requester's context to an AddRaftVoter or RemoveRaftVoter. These are the only
+/// administrative requests that raft executes.
 fn with_origin(mut request: Box<Request>, context: &Context) -> Box<Request> {
     if let Request::Raft {
         listener,
@@ -228,7 +247,8 @@ fn decode(
     envelope: Option<i32>,
     meta: &RequestMeta<'_>,
 ) -> anyhow::Result<(Responder, Call)> {
-    let (api, version) = (request.api, request.version);
+    let api = request.api;
+    let version = request.version;
     let mut responder = Responder::new(api, version, request.correlation_id, envelope);
     let call = match request.checked {
         Some(body) => {
@@ -309,15 +329,18 @@ impl Dispatch {
             address,
             request,
         } = forwarded;
+
         let api = request.api;
         let mut meta = self.meta(peer, &request, principal, address);
         meta.context.forwarded = true;
         let decoded = decode(request, Some(correlation_id), &meta);
         let (responder, call) = decoded.map_err(|error| {
-            let (name, broker) = (api.name, peer.address);
+            let name = api.name;
+            let broker = peer.address;
             tracing::debug!("invalid {name} of {address} forwarded by {broker}: {error}");
             reject_envelope(correlation_id, ErrorCode::UnsupportedVersion)
         })?;
+
         permissions::check(api, &meta, || self.core.published())
             .map_err(|error| responder.reject(&error))?;
         Ok((responder, meta, call))
@@ -383,7 +406,9 @@ impl Dispatch {
         local: Local,
     ) -> Bytes {
         let published = self.core.published();
-        let (image, settings) = (&published.image, &*self.settings);
+        let image = &published.image;
+        let settings = &*self.settings;
+
         match local {
             Local::ApiVersions(request) => {
                 let version = meta.version;
@@ -406,14 +431,17 @@ impl Dispatch {
                 responder.respond_or_reject(describe_cluster::respond(&request, meta, &published))
             }
             Local::DescribeConfigs(request) => {
-                let (levels, requester) = (self.levels.current(), meta.requester());
+                let levels = self.levels.current();
+                let requester = meta.requester();
                 let response = describe::describe(image, settings, &levels, requester, &request);
                 responder.respond_or_reject(
-                    response.inspect(|it| refused::check_described(&meta.context, it)),
+                    response
+                        .inspect(|described| refused::check_described(&meta.context, described)),
                 )
             }
             Local::DescribeDelegationToken(request) => {
-                let (version, context) = (meta.version, &meta.context);
+                let version = meta.version;
+                let context = &meta.context;
                 let allows = |operation, resource: Resource<'_>| {
                     permissions::allows((operation, resource), meta, &published, Audit::Both)
                 };

@@ -28,13 +28,15 @@ pub(crate) fn check(
     if api.permission == Permission::None {
         return Ok(());
     }
+
     let published = published();
     if !published.is_current && !rules.is_super(&meta.context.principal) {
-        return match forms_quorum(api.key) && is_allowed_in_quorum(meta, rules, &published) {
-            true => Ok(()),
-            false => Err(ErrorCode::UnknownServerError.into()),
-        };
+        if forms_quorum(api.key) && is_allowed_in_quorum(meta, rules, &published) {
+            return Ok(());
+        }
+        return Err(ErrorCode::UnknownServerError.into());
     }
+
     match api.permission {
         Permission::Cluster(operation) => check_cluster(operation, meta, &published),
         Permission::PerResource | Permission::None => Ok(()),
@@ -56,10 +58,12 @@ fn is_allowed_in_quorum(
     published: &Published,
 ) -> bool {
     let cluster_action = (Operation::ClusterAction, Resource::Cluster);
-    let (acls, requester) = (published.quorum_access().acls(), meta.requester());
+    let acls = published.quorum_access().acls();
+    let requester = meta.requester();
     // A denial is not final, so it is not in the audit log.
     let audit = Audit::Allowed;
     let is_allowed = authorize::allows(Some(rules), acls, requester, cluster_action, audit);
+
     if !is_allowed {
         static LOGGED: Once = Once::new();
         LOGGED.call_once(|| {
@@ -87,14 +91,16 @@ pub(crate) fn check_cluster(
     if allows((operation, Resource::Cluster), meta, published, Audit::Both) {
         return Ok(());
     }
+
     super::refused::denied(&meta.context, operation, "the cluster");
     let code = ErrorCode::ClusterAuthorizationFailed;
     // These respond with Kafka's general message for the code.
     if matches!(meta.key, 49 | 55 | 70 | 80 | 81) {
         return Err(authorize::denied(code));
     }
-    let (request, operation) = (meta.context.request, operation.code());
-    let operation = authorize::operation_name(operation);
+
+    let request = meta.context.request;
+    let operation = authorize::operation_name(operation.code());
     let message = format!("Request {request} needs {operation} permission.");
     Err(ApiError::new(code, message))
 }
@@ -106,7 +112,8 @@ pub(crate) fn allows(
     published: &Published,
     audit: Audit,
 ) -> bool {
-    let (rules, acls) = (meta.settings.authorizer.as_ref(), published.image.acls());
+    let rules = meta.settings.authorizer.as_ref();
+    let acls = published.image.acls();
     authorize::allows(rules, acls, meta.requester(), operation, audit)
 }
 

@@ -16,9 +16,11 @@ use crate::server::core::{Answer, Request};
 use crate::server::refusals::refusals;
 use crate::wire::call::RequestMeta;
 
-/// A request that fails for a shorter time may have raced with the start of a broker.
+/// How long a request may keep failing before it is reported. A shorter failure may be a race with
+/// the start of a broker.
 const REQUEST_GRACE: Duration = Duration::from_secs(5);
-/// Clients expect these errors. Denials have their own series.
+/// The errors that clients expect, and that are not recorded as failures. Denials have their own
+/// series.
 const USUAL: [ErrorCode; 9] = [
     ErrorCode::None,
     ErrorCode::TopicAlreadyExists,
@@ -45,20 +47,25 @@ fn attempt(context: &Context, stage: Stage, node: Option<NodeId>, reason: String
     }
 }
 
-/// The client lacks a permission. kraftd's commands try what they may do, and report that.
+/// Records that a client lacks a permission. It leaves out kraftd's commands, which try what they
+/// may do, and report that themselves.
 pub(super) fn denied(context: &Context, operation: Operation, resource: &str) {
     if context.client_id == TOOLS_ID {
         return;
     }
+
     // The client id of a node is its id, for fetches with a prefix.
     let id = context
         .client_id
         .trim_start_matches("raft-client-")
         .parse()
         .ok();
-    let node = id
-        .filter(|_| operation == Operation::ClusterAction)
-        .map(NodeId);
+    let node = if operation == Operation::ClusterAction {
+        id.map(NodeId)
+    } else {
+        None
+    };
+
     let reason = format!(
         "the principal lacks {} on {resource}",
         operation_name(operation.code())
@@ -155,7 +162,8 @@ pub(super) fn check_described(context: &Context, response: &DescribeConfigsRespo
     check_items(context, Operation::DescribeConfigs, items);
 }
 
-/// Raft refuses the request of another cluster, but its response has only an error code.
+/// Records a raft request from another cluster. Raft refuses it, but its response has only an error
+/// code.
 fn check_cluster_id(meta: &RequestMeta<'_>, request: &raft::Request) {
     let (cluster_id, node) = match request {
         raft::Request::Fetch(it) => (&it.cluster_id, it.replica.id),

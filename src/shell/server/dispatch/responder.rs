@@ -23,7 +23,8 @@ pub(super) struct Responder {
     pub(super) api: &'static Api,
     pub(super) version: i16,
     pub(super) correlation_id: i32,
-    /// Decoded again when the whole request is rejected: rejections name its items.
+    /// The body of the request. It is decoded again when the whole request is rejected, because a
+    /// rejection names the request's items.
     pub(super) body: CheckedBody,
     /// The correlation id of the envelope around a forwarded request.
     pub(super) envelope: Option<i32>,
@@ -57,7 +58,7 @@ impl Responder {
         self.respond_with(|out| response.encode(out, version))
     }
 
-    /// The response, or the rejection of the whole request.
+    /// Encodes the response, or the rejection of the whole request.
     pub(super) fn respond_or_reject(&self, response: Result<impl Encodable, ApiError>) -> Bytes {
         match response {
             Ok(response) => self.respond(&response),
@@ -73,7 +74,8 @@ impl Responder {
         let header_bytes = out.len();
         let encoded = encode(&mut out).and_then(|()| self.downgrade(&mut out, header_bytes));
         if let Err(error) = encoded {
-            let (api, version) = (self.api.name, self.version);
+            let api = self.api.name;
+            let version = self.version;
             tracing::error!("Cannot encode the response to {api} v{version}: {error}");
             return self.reject(&ErrorCode::UnknownServerError.into());
         }
@@ -145,7 +147,7 @@ impl Responder {
         envelope_frame(envelope, &response)
     }
 
-    /// The response of the core.
+    /// Encodes the core's answer as a response frame.
     pub(super) fn answer(&self, mut answer: Answer) -> ResponseFrame {
         self.sender.iter().for_each(|it| it.check(&answer));
         let mut mute_ms = 0;
@@ -175,7 +177,7 @@ impl Responder {
     }
 }
 
-/// An envelope without an inner response.
+/// Encodes the response to an envelope that has an error code and no inner response.
 pub(super) fn reject_envelope(correlation_id: i32, code: ErrorCode) -> Bytes {
     let response = EnvelopeResponse::default().with_error_code(code.code());
     envelope_frame(correlation_id, &response)

@@ -29,7 +29,7 @@ fn refuse(delay: Duration, frame: Bytes, reason: String) -> Response {
     }))
 }
 
-/// Closes late, without a response.
+/// Closes the connection after a delay, without a response.
 fn close(delay: Duration, reason: String) -> Response {
     METRICS.count_failed_login();
     Response::Pending(Box::pin(async move {
@@ -45,7 +45,7 @@ pub(super) fn refuse_during_exchange(login: &LoginState, responder: &Responder) 
     refuse(login.sasl().failure_delay, frame, reason)
 }
 
-/// SaslHandshake: the client names its mechanism.
+/// Handles SaslHandshake, in which the client names its mechanism.
 pub(super) fn handshake(
     peer: &mut Peer,
     responder: &Responder,
@@ -82,7 +82,8 @@ pub(super) fn handshake(
     }
 }
 
-/// SaslAuthenticate: a token of the exchange. Errors close the connection without a response.
+/// Handles SaslAuthenticate, which carries one token of the exchange. Errors close the connection
+/// without a response.
 pub(super) async fn authenticate(
     peer: &mut Peer,
     responder: &Responder,
@@ -120,8 +121,8 @@ pub(super) async fn authenticate(
     })
 }
 
-/// A bare token, as clients send it after SaslHandshake v0. Errors and failed logins close the
-/// connection without a response.
+/// Handles a bare token, as clients send it after SaslHandshake v0. Errors and failed
+/// authentications close the connection without a response.
 pub(super) async fn raw_token(peer: &mut Peer, token: Bytes) -> Result<Response, Closing> {
     let Some(login) = &mut peer.login else {
         return Err(Closing::Garbage("SASL token without a handshake".into()));

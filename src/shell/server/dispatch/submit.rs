@@ -60,7 +60,7 @@ pub(super) async fn submit(
     }
 }
 
-/// `None` when the queue stays full.
+/// Puts a request into the core's queue. Returns `None` if the queue stays full.
 async fn enqueue(
     core: &dyn Core,
     mut request: Box<Request>,

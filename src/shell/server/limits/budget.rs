@@ -17,21 +17,22 @@ use std::time::Duration;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep_until, timeout};
 
-/// The memory of a request that is not counted.
+/// How much memory each request may use without counting against the budget.
 pub(crate) const FREE_BYTES: usize = 8 * 1024;
 /// The budget without `queued.max.request.bytes`.
 const BYTES_DEFAULT: usize = 128 * 1024 * 1024;
-/// A permit of the semaphore, which counts in 32 bits.
+/// The bytes for which one permit of the semaphore stands. The semaphore counts in 32 bits.
 const UNIT_BYTES: usize = 1024;
 /// How long a request waits for memory before clients without progress are evicted.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
 const NEVER_CLOSED: &str = "the budget's semaphores are never closed";
 
-/// Enough to keep the core busy while the responses to others wait for their commit.
+/// The most bulk requests that run at once. They keep the core busy while the responses to others
+/// wait for their commit.
 const BULK_REQUESTS_MAX: usize = 4;
 
-/// Work that runs one at a time, or nearly so.
+/// Kinds of work of which only one request, or a few, may run at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HeavyWork {
     /// Describing a large part of the metadata.
@@ -68,7 +69,7 @@ impl Reservation {
         self.permit.as_ref().map_or(0, |it| it.num_permits())
     }
 
-    /// How many bytes it covers, with the free ones.
+    /// How many bytes the reservation covers, including [`FREE_BYTES`].
     pub(crate) fn bytes(&self) -> usize {
         FREE_BYTES + self.units() * UNIT_BYTES
     }
@@ -77,18 +78,18 @@ impl Reservation {
 /// What a client has to do before its memory is returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stalled {
-    /// Send the rest of a request.
+    /// The client must send the rest of a request.
     Request,
-    /// Read a response.
+    /// The client must read a response.
     Response,
 }
 
-/// The clients that have to do something, oldest first.
+/// The stalled clients, whose memory is held until they act, oldest first.
 #[derive(Debug, Default)]
 struct Stalls {
     entries: BTreeMap<(Instant, u64), (Stalled, Arc<Notify>)>,
     next: u64,
-    /// The last eviction: the memory needs time to reach those that wait.
+    /// The time of the last eviction. The freed memory needs time to reach the requests that wait.
     evicted: Option<Instant>,
 }
 
@@ -110,7 +111,7 @@ impl Drop for Stall {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WaitError {
     TimedOut,
-    /// Others need the memory.
+    /// The client was evicted, because other requests need its memory.
     Evicted,
 }
 

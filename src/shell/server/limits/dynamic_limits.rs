@@ -21,7 +21,7 @@ use crate::server::listener::{BoundListener, Shared};
 
 /// How often the metadata is compared with the limits in use.
 const PERIOD: Duration = Duration::from_secs(1);
-/// New warnings that are logged in one period.
+/// The most new warnings that are logged in one period.
 const WARNINGS_MAX: usize = 20;
 const MAX: &str = "max.connections";
 const RATE: &str = "max.connection.creation.rate";
@@ -36,7 +36,7 @@ pub(in crate::server) struct DynamicLimits {
 }
 
 struct ListenerLimits {
-    /// The prefix of its keys.
+    /// The prefix of this listener's configs.
     prefix: String,
     slots: Arc<Slots>,
     rate: Arc<Rate>,
@@ -62,7 +62,8 @@ fn dynamic<'a>(image: &'a Image, node: NodeId, key: &str) -> impl Iterator<Item 
     values.into_iter().flatten()
 }
 
-/// The limits that apply; `listeners` have the prefix of their keys and the limits of the file.
+/// Computes the effective limits. Each of `listeners` has the prefix of its configs and its limits
+/// in the static config.
 fn values(
     image: &Image,
     node: NodeId,
@@ -103,22 +104,29 @@ fn values(
 
 /// A warning for each dynamic configuration without effect.
 fn warnings(image: &Image, settings: &Settings, values: &Values) -> BTreeSet<String> {
-    let scope = |of_all: bool| match of_all {
-        true => "all nodes".to_owned(),
-        false => format!("node {}", settings.node_id),
+    let scope = |of_all: bool| {
+        if of_all {
+            "all nodes".to_owned()
+        } else {
+            format!("node {}", settings.node_id)
+        }
     };
-    let unusable = unusable(image, settings).map(|it| {
-        let used = it.counts.map(|used| format!("; {} is used", quote(&used)));
+
+    let unusable = unusable(image, settings).map(|config| {
+        let used = config
+            .counts
+            .map(|used| format!("; {} is used", quote(&used)));
         format!(
             "{}={} of {} has no effect: {}{}; set another value, or delete this dynamic config \
              with kafka-configs",
-            quote(&it.key),
-            quote(&it.value),
-            scope(it.of_all),
-            quote(&it.why),
+            quote(&config.key),
+            quote(&config.value),
+            scope(config.of_all),
+            quote(&config.why),
             used.unwrap_or_default(),
         )
     });
+
     let min_isr = min_isr_below_one(image, settings).map(|(value, of_all)| {
         format!(
             "min.insync.replicas={} of {} allows a partition to lose its last complete replica: \
@@ -127,6 +135,7 @@ fn warnings(image: &Image, settings: &Settings, values: &Values) -> BTreeSet<Str
             scope(of_all),
         )
     });
+
     let blocked = values.blocks_all.then(|| {
         format!(
             "{PER_IP} and {OVERRIDES} have no effect: their combination {BLOCKS_ALL}. The limits \
@@ -134,6 +143,7 @@ fn warnings(image: &Image, settings: &Settings, values: &Values) -> BTreeSet<Str
              kafka-configs"
         )
     });
+
     let invalid = dynamic(image, settings.node_id, OVERRIDES).filter_map(|text| {
         let reason = config::per_ip_overrides(text).err()?.to_string();
         let text = quote(text);
@@ -142,8 +152,9 @@ fn warnings(image: &Image, settings: &Settings, values: &Values) -> BTreeSet<Str
             quote(&reason)
         ))
     });
-    let all = unusable.chain(min_isr).chain(blocked).chain(invalid);
-    all.collect()
+
+    let warnings = unusable.chain(min_isr).chain(blocked).chain(invalid);
+    warnings.collect()
 }
 
 impl DynamicLimits {

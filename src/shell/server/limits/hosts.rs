@@ -15,11 +15,12 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::server::core::Request;
 use crate::wire::hosts::{Form, names};
 
-/// For all names of a request.
+/// The time limit for resolving all host names of a request.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(10);
-/// For all names of `max.connections.per.ip.overrides`, which delay the start.
+/// The time limit for resolving all host names of `max.connections.per.ip.overrides`. These lookups
+/// delay the start.
 const LIMITS_TIME_MAX: Duration = Duration::from_secs(5);
-/// Each lookup blocks a thread until the resolver gives up.
+/// The most concurrent lookups. Each blocks a thread until the resolver gives up.
 const LOOKUPS_MAX: usize = 4;
 
 static LOOKUPS: Semaphore = Semaphore::const_new(LOOKUPS_MAX);

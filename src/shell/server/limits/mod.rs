@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use self::open_files::OpenFiles;
 
-/// Connections of this time may be created at once.
+/// The window of the rate limit. All connections that one window allows may be created at once.
 const RATE_WINDOW: Duration = Duration::from_secs(1);
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -29,7 +29,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// The limits that all listeners share.
 #[derive(Debug)]
 pub(crate) struct Limits {
-    /// Never more than `files` allow.
+    /// The connection slots of the process. There are never more than `files` allows.
     pub(crate) slots: Arc<Slots>,
     pub(crate) files: OpenFiles,
     pub(crate) rate: Rate,
@@ -152,7 +152,7 @@ impl Limits {
         by_ip.overrides = overrides;
     }
 
-    /// As [`Slots::describe_full`], where the limit of open files may be the reason.
+    /// Like [`Slots::describe_full`], but the limit of open files may be the reason too.
     pub(crate) fn describe_full(&self) -> String {
         let SlotState { taken, max } = *lock(&self.slots.state);
         if max < self.files.connections_max() {
@@ -201,7 +201,7 @@ pub(crate) struct Rate(Mutex<RateState>);
 #[derive(Debug)]
 struct RateState {
     per_second: u32,
-    /// When the rate allows the connections so far.
+    /// The time up to which the connections so far have used up the rate.
     used_until: Option<Instant>,
 }
 

@@ -8,7 +8,7 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 
 /// Descriptors reserved for the disk: a log write that fails for lack of one stops the process.
 const RESERVED: u64 = 512;
-/// The most connections of HTTP, and the most to other controllers.
+/// The most HTTP connections, and also the most connections to other controllers.
 const SMALL_SHARE_MAX: u32 = 128;
 const RAISE: &str = "raise that limit (ulimit -n, or LimitNOFILE= in the systemd unit)";
 
@@ -58,7 +58,7 @@ impl OpenFiles {
         (self.sockets().saturating_sub(512) / 8).min(2_048)
     }
 
-    /// What the disk leaves.
+    /// How many descriptors remain for sockets after the reserve for the disk.
     fn sockets(self) -> u32 {
         let max = |files: u64| files.saturating_sub(RESERVED).max(files / 2);
         let max = self.0.map(max).and_then(|max| u32::try_from(max).ok());

@@ -8,12 +8,12 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 use super::protocol;
 use crate::wire::frame::LENGTH_BYTES;
 
-/// How much memory a long frame gets at a time.
+/// How much the read buffer grows at a time for a long frame.
 const RAISE_BYTES: usize = 256 * 1024;
-/// The buffer of an idle connection.
+/// The size of the read buffer of an idle connection.
 const READ_BYTES_MIN: usize = 4 * 1024;
-/// Shorter frames are copied, because a small part of a frame that is kept would keep the whole
-/// buffer.
+/// Frames up to this size are copied out of the read buffer. Otherwise a small part of a frame that
+/// is kept would keep the whole buffer.
 const COPIED_BYTES_MAX: usize = 16 * 1024;
 
 /// Takes the frame at the start of `buffer`.

@@ -51,14 +51,15 @@ impl Connection {
         Self::open_limited(settings, to, protocol::FRAME_BYTES_MAX).await
     }
 
-    /// A larger response is an error.
+    /// Like [`Self::open`], but a response larger than `response_bytes_max` is an error.
     pub(in crate::server) async fn open_limited(
         settings: &PeerSettings,
         to: &HostPort,
         response_bytes_max: usize,
     ) -> Result<Self, PeerError> {
         let client_id = crate::server::client::TOOLS_ID.to_owned();
-        let (resolver, to) = (resolver::system(), (to.host.as_str(), to.port));
+        let resolver = resolver::system();
+        let to = (to.host.as_str(), to.port);
         Self::connect(client_id, settings, &resolver, to, response_bytes_max).await
     }
 
@@ -92,7 +93,7 @@ impl Connection {
         Ok(connection)
     }
 
-    /// It needs [`Self::agree_on_versions`] before any request.
+    /// Wraps an open stream. The connection needs [`Self::agree_on_versions`] before any request.
     pub(super) fn over(
         stream: Stream,
         client_id: String,
@@ -110,14 +111,14 @@ impl Connection {
         }
     }
 
-    /// The timeout then ends only a response of which no more bytes arrive.
+    /// Makes the timeout end only a response of which no more bytes arrive.
     #[must_use]
     pub const fn allowing_slow_responses(mut self) -> Self {
         self.allows_slow_responses = true;
         self
     }
 
-    /// For each further request.
+    /// Sets the timeout of each further request.
     #[must_use]
     pub const fn with_timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
@@ -133,7 +134,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Brokers respond to most requests of tools, too, but not to Vote.
+    /// Whether the other side is a controller. Brokers serve most requests of tools too, but not
+    /// Vote.
     pub fn is_controller(&self) -> bool {
         self.protocol.supports(apis::VOTE)
     }

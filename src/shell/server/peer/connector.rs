@@ -32,7 +32,7 @@ use crate::config::HostPort;
 use crate::wire::frame::LENGTH_BYTES;
 use crate::wire::raft::client_responses::Garbage;
 
-/// Requests to one node that wait to be sent or answered.
+/// The most requests to one node that may wait to be sent or answered.
 pub(super) const WAITING_MAX: usize = 8;
 /// The pause before a connection to be kept open is retried: at first, and after many failures.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
@@ -55,7 +55,7 @@ pub(super) struct Connector {
     changed: Notify,
     status: Mutex<PeerStatus>,
     last_response: Mutex<Option<Instant>>,
-    /// The first response of a bootstrap server since it has last served a fetch.
+    /// When a bootstrap server first responded since it last served a fetch.
     fruitless_since: Mutex<Option<Instant>>,
 }
 
@@ -338,10 +338,12 @@ impl Connection<'_> {
             (status.host, status.port) = (host.clone(), port);
             status.addresses.clear();
         }
+
         let direct = self.connect_directly();
         let ready = match self.connector.name {
             PeerName::Node(id) => {
-                let (to, convert) = (HostPort { host, port }, connection::Connection::into_ready);
+                let to = HostPort { host, port };
+                let convert = connection::Connection::into_ready;
                 detour::connect(&shared.settings, (id, &to), direct, convert).await?
             }
             _ => direct.await?,
@@ -389,7 +391,7 @@ impl Connection<'_> {
         }
     }
 
-    /// See [`BOOTSTRAP_FRUITLESS_MAX`].
+    /// Whether a bootstrap server has served no fetch for [`BOOTSTRAP_FRUITLESS_MAX`].
     fn is_fruitless(&self) -> bool {
         let since = *lock(&self.connector.fruitless_since);
         since.is_some_and(|since| since.elapsed() >= BOOTSTRAP_FRUITLESS_MAX)
@@ -536,9 +538,13 @@ impl Connection<'_> {
         if let Some(deadline) = protocol.deadline() {
             return deadline;
         }
+
         let is_kept = lock(&self.connector.demand).keep_open.is_some();
+        if is_kept {
+            return last_used + FOREVER;
+        }
         let idle_max = self.connector.shared.settings.idle_max;
-        last_used + idle_max.filter(|_| !is_kept).unwrap_or(FOREVER)
+        last_used + idle_max.unwrap_or(FOREVER)
     }
 
     /// Processes all complete frames.

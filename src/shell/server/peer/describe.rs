@@ -21,7 +21,7 @@ use crate::wire::raft::client_requests as apis;
 use crate::wire::raft::client_responses::{self as responses, Garbage};
 use crate::wire::shapes;
 
-/// The EndpointTypes (KIP-919).
+/// The EndpointType of brokers and of controllers (KIP-919).
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 /// ResourceType of the configuration of a node.
@@ -31,7 +31,7 @@ const NODE: i8 = 4;
 #[derive(Clone, Debug)]
 pub struct Cluster {
     pub id: String,
-    /// Only a registered leader is named.
+    /// The id of the leader. It is known only if the leader is registered.
     pub leader: Option<NodeId>,
     /// The registered controllers, on the listener of the connection.
     pub controllers: BTreeMap<NodeId, HostPort>,
@@ -64,7 +64,7 @@ impl Cluster {
 pub struct Features {
     /// The finalized levels.
     pub levels: BTreeMap<String, i16>,
-    /// Their epoch. A broker reports the last offset of its metadata here.
+    /// The epoch of the finalized features. A broker reports the last offset of its metadata here.
     pub epoch: i64,
 }
 
@@ -76,8 +76,8 @@ pub struct Settings {
 }
 
 impl Connection {
-    /// Needs DESCRIBE on the cluster. Only the leader responds without an error; every kraftd
-    /// node adds its own view.
+    /// Sends DescribeQuorum, which needs DESCRIBE on the cluster. Only the leader responds without
+    /// an error; every kraftd node adds its local status.
     pub async fn describe_quorum(&mut self) -> Result<DescribeQuorumResponse, PeerError> {
         match self.request(Request::DescribeLocalStatus).await? {
             PeerAnswer::Raft(Response::DescribeQuorum(response)) => Ok(response),
@@ -117,7 +117,8 @@ impl Connection {
         )
     }
 
-    /// A controller needs ALTER on the cluster. A broker lists the active brokers instead.
+    /// Sends DescribeCluster. A controller requires ALTER on the cluster, and lists the
+    /// controllers. A broker lists the active brokers instead.
     pub async fn describe_cluster(&mut self) -> Result<Result<Cluster, ErrorCode>, PeerError> {
         let kind = if self.is_controller() {
             CONTROLLERS
@@ -131,7 +132,7 @@ impl Connection {
         Ok(Cluster::of(&response))
     }
 
-    /// Needs no permission.
+    /// Reads the finalized features with ApiVersions, which needs no permission.
     pub async fn describe_features(&mut self) -> Result<Features, PeerError> {
         let body = |version, out: &mut BytesMut| apis::encode(&PeerRequest::Versions, version, out);
         let (version, body) = self.send(apis::API_VERSIONS, body).await?;

@@ -26,18 +26,21 @@ pub(super) async fn connect<T>(
     if settings.entrances.is_empty() || settings.entrances.contains(advertised) {
         return direct.await;
     }
-    let (mut detour, mut direct) = (pin!(find_leader(settings, node)), pin!(direct));
-    let found = match timeout(settings.request_timeout / 2, &mut detour).await {
-        Ok(found) => found,
+
+    let mut detour = pin!(find_leader(settings, node));
+    let mut direct = pin!(direct);
+    let leader = match timeout(settings.request_timeout / 2, &mut detour).await {
+        Ok(leader) => leader,
         Err(_) => tokio::select! {
-            found = &mut detour => found,
+            leader = &mut detour => leader,
             result = &mut direct => return match result {
                 Err(error) => detour.await.map(convert).ok_or(error),
                 connected => connected,
             },
         },
     };
-    match found {
+
+    match leader {
         Some(connection) => Ok(convert(connection)),
         None => direct.await,
     }

@@ -17,10 +17,10 @@ use crate::wire::raft::client_responses::Garbage;
 use crate::wire::shapes;
 
 const UNCLEAN: i8 = 1;
-/// That of Kafka's tools.
+/// The timeout in the requests. Kafka's tools send the same one.
 const TIMEOUT_MS: i32 = 30_000;
 
-/// A topic and an index.
+/// A topic name and a partition index.
 type Name<'a> = (&'a str, i32);
 /// The rejection of the request, or the error of each partition in the order of the request.
 pub type Changes = Result<Result<Vec<Option<ApiError>>, ErrorCode>, PeerError>;

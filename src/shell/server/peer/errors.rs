@@ -12,7 +12,7 @@ use crate::wire::raft::client_responses::Garbage;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerError {
     pub fault: CallFault,
-    /// For people.
+    /// The error message for the operator.
     pub text: String,
     /// One side has refused the certificate or the login of the other.
     pub is_rejection: bool,
@@ -118,7 +118,8 @@ pub(super) const fn silent(text: String) -> PeerError {
     PeerError::new(CallFault::Silent, text)
 }
 
-/// The kernel accepts connections also for a process that does not take them from its queue.
+/// The error for a port that accepts connections but does not respond. The kernel accepts
+/// connections also for a process that does not take them from its queue.
 pub(super) fn unserved() -> PeerError {
     let text = "the port accepts connections, but does not respond in time (the process is at its \
                 max.connections, is overloaded, or hangs)";
@@ -135,7 +136,8 @@ pub(super) fn rejected(text: String) -> PeerError {
     }
 }
 
-/// An error of a TLS handshake or a login is never `Closed`, because the other process runs.
+/// Classifies an error of a TLS handshake or of authentication. It is never `Closed`, because the
+/// other process runs.
 pub(super) fn of_handshake(error: &io::Error, text: String) -> PeerError {
     PeerError {
         is_rejection: Tls::is_refusal(error),

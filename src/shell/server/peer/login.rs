@@ -13,17 +13,18 @@ use crate::net::wall_clock;
 use crate::server::login::{AUTHENTICATE_KEY, HANDSHAKE_KEY};
 use crate::wire::check::{Cursor, ShapeFault};
 
-/// SaslHandshake with tokens inside SaslAuthenticate.
+/// The version of SaslHandshake after which tokens are sent inside SaslAuthenticate.
 const HANDSHAKE_VERSION: i16 = 1;
-/// The first SaslAuthenticate with tagged fields.
+/// The first version of SaslAuthenticate with tagged fields.
 const AUTHENTICATE_VERSION: i16 = 2;
 /// The largest response: Java's limit for requests before a login.
 const ANSWER_BYTES_MAX: usize = 512 * 1024;
-/// More rounds than any mechanism needs.
+/// The most rounds of a SASL exchange. No mechanism needs as many.
 const ROUNDS_MAX: usize = 16;
 /// When to log in again: after this share of the session, as Java's clients do at the earliest.
 const RENEW_PERCENT: u32 = 85;
-/// Up to so much later, so that nodes do not renew their logins at the same moment.
+/// Re-authentication is delayed by a random share of the session below this, so that nodes do not
+/// re-authenticate at the same moment.
 const RENEW_SPREAD_PERCENT: u8 = 11;
 
 const RESPONSE: &str = "SASL response";
@@ -152,6 +153,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Calls<'_, S> {
         let length = i32::try_from(frame.len() - 4);
         let length = length.map_err(|_| silent("a token is too long".to_owned()))?;
         frame[..4].copy_from_slice(&length.to_be_bytes());
+
         let failed = |error: std::io::Error| match error.kind() {
             std::io::ErrorKind::UnexpectedEof => {
                 silent("the other side closed the connection during authentication".to_owned())
@@ -160,6 +162,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Calls<'_, S> {
         };
         self.stream.write_all(&frame).await.map_err(failed)?;
         self.stream.flush().await.map_err(failed)?;
+
         let length = self.stream.read_i32().await.map_err(failed)?;
         let length = usize::try_from(length).ok();
         let length = length.filter(|length| (4..=ANSWER_BYTES_MAX).contains(length));
@@ -168,6 +171,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Calls<'_, S> {
                 "the response to a SASL request has no valid length".to_owned(),
             ));
         };
+
         let mut answer = Vec::new();
         let mut rest = (&mut *self.stream).take(length as u64);
         rest.read_to_end(&mut answer).await.map_err(failed)?;
@@ -176,6 +180,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Calls<'_, S> {
                 "the other side closed the connection during authentication".to_owned(),
             ));
         }
+
         let answer = Bytes::from(answer);
         if answer[..4] != self.correlation.to_be_bytes() {
             return Err(silent(
@@ -183,12 +188,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Calls<'_, S> {
             ));
         }
         self.correlation += 1;
+
         let mut cursor = Cursor::new(&answer);
-        let header = cursor.take(4).and_then(|_| match flexible {
-            true => cursor.skip_tagged_fields(),
-            false => Ok(()),
-        });
-        header.map_err(|fault| malformed(&fault))?;
+        cursor.take(4).map_err(|fault| malformed(&fault))?;
+        if flexible {
+            cursor
+                .skip_tagged_fields()
+                .map_err(|fault| malformed(&fault))?;
+        }
         let used = cursor.position();
         Ok(answer.slice(used..))
     }
@@ -212,7 +219,7 @@ fn code(cursor: &mut Cursor<'_>) -> Result<ErrorCode, ShapeFault> {
     cursor.int16().map(ErrorCode::of)
 }
 
-/// The code, and the mechanisms that the other side offers.
+/// Decodes a SaslHandshake response: its error code, and the mechanisms that the other side offers.
 fn handshake_answer(body: &Bytes) -> Result<(ErrorCode, Vec<String>), ShapeFault> {
     let mut cursor = Cursor::new(body);
     let code = code(&mut cursor)?;

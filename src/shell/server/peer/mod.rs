@@ -58,7 +58,7 @@ use self::shared::{Shared, lock};
 pub use self::status::PeerStatus;
 use crate::server::limits::open_files::OpenFiles;
 
-/// Known nodes. Above this, an unused one is forgotten.
+/// The most nodes that have a connector. Above this number, an unused one is forgotten.
 const CONNECTORS_MAX: usize = 128;
 
 /// The connections to other nodes. Dropping it closes them.
@@ -70,8 +70,8 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// No connections yet. Their tasks run on `runtime`; `notify` gets the results and must not
-    /// block.
+    /// Creates the set, without connections yet. Their tasks run on `runtime`; `notify` gets the
+    /// results and must not block.
     #[must_use]
     pub fn new(
         settings: PeerSettings,

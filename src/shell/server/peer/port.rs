@@ -32,7 +32,7 @@ pub struct Port {
 #[derive(Debug)]
 pub enum Service {
     Broker,
-    /// With its SASL mechanisms; none if it needs no login.
+    /// A controller, with its SASL mechanisms; none if it needs no authentication.
     Controller(Vec<String>),
     Http,
     Unknown,
@@ -41,7 +41,7 @@ pub enum Service {
 /// Why a controller could not be queried.
 #[derive(Debug)]
 pub struct Unusable {
-    /// For people, without the address.
+    /// The error message for the operator, without the address.
     pub text: String,
     /// The port does not fit the settings, so another attempt is useless.
     pub is_wrong_port: bool,
@@ -60,7 +60,9 @@ pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
     to: &HostPort,
     work: impl FnOnce(Connection) -> F,
 ) -> Result<T, Unusable> {
-    let (limit, outgoing) = (settings.request_timeout, &settings.security.outgoing);
+    let limit = settings.request_timeout;
+    let outgoing = &settings.security.outgoing;
+
     // The step that hangs has to fail before a caller ends the whole visit at `limit`.
     let opening = PeerSettings {
         request_timeout: limit - limit / 10,
@@ -86,10 +88,12 @@ pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
         Ok(value) => return Ok(value),
         Err(error) => error,
     };
+
     // A silent port would only double the wait.
-    let port = match Instant::now() < deadline {
-        true => Port::examine(to, outgoing.tls.as_ref(), limit).await,
-        false => None,
+    let port = if Instant::now() < deadline {
+        Port::examine(to, outgoing.tls.as_ref(), limit).await
+    } else {
+        None
     };
     let mismatch = port.and_then(|port| port.mismatch(outgoing));
     Err(Unusable {
@@ -133,12 +137,14 @@ pub async fn explain_broker(settings: &PeerSettings, to: &HostPort, error: PeerE
     if error.is_unserved {
         return error.text;
     }
-    let (limit, own) = (settings.request_timeout, &settings.security.outgoing);
+
+    let limit = settings.request_timeout;
+    let outgoing = &settings.security.outgoing;
     let mismatch = async {
-        let port = Port::examine(to, own.tls.as_ref(), limit).await?;
+        let port = Port::examine(to, outgoing.tls.as_ref(), limit).await?;
         match port.service {
             Service::Broker => {}
-            Service::Unknown => return port.mismatch(own),
+            Service::Unknown => return port.mismatch(outgoing),
             Service::Http => {
                 return Some("this port speaks HTTP: pass the address of a broker".into());
             }
@@ -146,21 +152,24 @@ pub async fn explain_broker(settings: &PeerSettings, to: &HostPort, error: PeerE
                 return Some("this is a controller: pass it with --bootstrap-controller".into());
             }
         }
+
         let mut anonymous = settings.clone();
         anonymous.security.outgoing.login = None;
         anonymous.security.outgoing.tls.take_if(|_| !port.has_tls);
         let connection = Connection::open(&anonymous, to).await.ok()?;
-        port.login_mismatch(own, &connection.mechanisms().await.ok()?)
+        port.login_mismatch(outgoing, &connection.mechanisms().await.ok()?)
     };
+
     let mismatch = timeout(limit, mismatch).await.ok().flatten();
-    mismatch.unwrap_or_else(|| with_remedy(error, own))
+    mismatch.unwrap_or_else(|| with_remedy(error, outgoing))
 }
 
 fn change(own: &Outgoing, what: &str, setting: &str) -> String {
     format!("this port {what}: set {setting} in {}", own.names.place)
 }
 
-/// A broker passes DescribeQuorum on to the leader, which names the voters.
+/// The message for a broker's port, which names the controllers if it can. A broker forwards
+/// DescribeQuorum to the leader, which lists the voters.
 async fn name_controllers(mut broker: Connection, limit: Duration) -> String {
     let quorum = timeout(limit, broker.describe_quorum()).await;
     let nodes = quorum.into_iter().flatten().flat_map(|it| it.nodes);
@@ -215,7 +224,7 @@ impl Port {
         }
     }
 
-    /// The same for the right kind of listener, which has these SASL mechanisms.
+    /// Like [`Self::mismatch`], for a listener of the right kind that offers these SASL mechanisms.
     fn login_mismatch(&self, own: &Outgoing, offered: &[String]) -> Option<String> {
         use SecurityProtocol::{Plaintext, SaslPlaintext, SaslSsl, Ssl};
         let set = |what: &str, setting: &str| Some(change(own, what, setting));
@@ -244,7 +253,8 @@ impl Port {
     }
 }
 
-/// Every Kafka listener responds to ApiVersions and SaslHandshake before a login.
+/// Finds out what serves a port. Every Kafka listener responds to ApiVersions and SaslHandshake
+/// before authentication.
 async fn service(stream: Stream, limit: Duration) -> Service {
     let deadline = Instant::now() + limit;
     let mut connection = Connection::over(stream, "kraftd".to_owned(), limit, deadline);
@@ -263,9 +273,11 @@ async fn service(stream: Stream, limit: Duration) -> Service {
 async fn speaks_tls(mut tcp: TcpStream) -> bool {
     const HEADERS: [u8; 11] = [22, 3, 1, 0, 45, 1, 0, 0, 41, 3, 3];
     const RANDOM: [u8; 32] = [0; 32];
-    /// No session, one cipher suite, no compression.
+    /// The end of the ClientHello: no session, one cipher suite, no compression.
     const OFFER: [u8; 7] = [0, 0, 2, 0xc0, 0x2f, 1, 0];
-    let (hello, mut start) = ([&HEADERS[..], &RANDOM, &OFFER].concat(), [0; 2]);
+
+    let hello = [&HEADERS[..], &RANDOM, &OFFER].concat();
+    let mut start = [0; 2];
     tcp.write_all(&hello).await.is_ok()
         && tcp.read_exact(&mut start).await.is_ok()
         && matches!(start, [21 | 22, 3])

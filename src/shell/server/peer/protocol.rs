@@ -18,19 +18,19 @@ use crate::wire::raft::client_responses::{self as responses, Garbage, Versions};
 
 /// The largest response: the default of `socket.request.max.bytes`.
 pub(super) const FRAME_BYTES_MAX: usize = 100 * 1024 * 1024;
-/// The first Vote with a pre-vote (KIP-996).
+/// The first version of Vote with a pre-vote (KIP-996).
 const PRE_VOTE_SINCE: i16 = 2;
-/// Fewer bytes do not count as progress, so that a trickle of bytes does not keep a request open
-/// for days.
+/// The fewest bytes of a response that count as progress, so that a trickle of bytes does not keep
+/// a request open for days.
 const PROGRESS_BYTES_MIN: usize = 1024;
 /// The shortest time between two reports of progress.
 const PROGRESS_PAUSE: Duration = Duration::from_millis(50);
 
-/// A request without a response.
+/// A request that waits for its response.
 #[derive(Clone, Copy, Debug)]
 struct Waiting {
     correlation: i32,
-    /// `None` for the first ApiVersions, and for a probe.
+    /// The core's id of the call; `None` for the first ApiVersions, and for a probe.
     call: Option<CallId>,
     api: Api,
     version: i16,
@@ -42,7 +42,7 @@ struct Waiting {
 pub(super) enum Received {
     /// The versions of the other side are known, so that requests can be sent.
     Open {
-        /// It supports the pre-vote.
+        /// Whether the other side supports pre-votes.
         pre_vote: bool,
     },
     /// The other side needs an older ApiVersions, which is to be written.
@@ -62,14 +62,15 @@ pub(super) struct Protocol {
     handshake_version: i16,
     waiting: VecDeque<Waiting>,
     correlation: i32,
-    /// Size of the incomplete response and time at the last report of progress.
+    /// The size of the incomplete response at the last report of progress, and the time of that
+    /// report.
     reported: Option<(usize, Instant)>,
     /// Bytes to be written.
     pub(super) out: BytesMut,
 }
 
 impl Protocol {
-    /// For a new connection: ApiVersions is to be written.
+    /// Creates the state of a new connection, with an ApiVersions request ready to be written.
     pub(super) fn new(client_id: String, deadline: Instant) -> Self {
         let mut protocol = Self {
             client_id,
@@ -263,14 +264,16 @@ impl Protocol {
             Some(call) => {
                 let response = responses::decode(waiting.api, waiting.version, frame);
                 let response = response.map_err(|Garbage(reason)| {
-                    let (key, version) = (waiting.api.key, waiting.version);
+                    let key = waiting.api.key;
+                    let version = waiting.version;
                     Garbage(format!("response to API {key} v{version}: {reason}"))
                 })?;
                 Received::Response(call, response)
             }
         };
+
         self.waiting
-            .retain(|it| it.correlation != waiting.correlation);
+            .retain(|request| request.correlation != waiting.correlation);
         Ok(received)
     }
 

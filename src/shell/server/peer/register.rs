@@ -15,7 +15,7 @@ use super::shared::{PeerSettings, Shared};
 use crate::wire::raft::client_requests::{REGISTER_CONTROLLER, put};
 use crate::wire::raft::client_responses::{Garbage, decode};
 
-/// For connecting and for the response, which waits for the commit.
+/// The time limit for connecting and for the response, which waits for the commit.
 const TIME_MAX: Duration = Duration::from_secs(8);
 
 /// Connects, registers, and closes the connection.

@@ -14,11 +14,12 @@ use tokio::time::timeout;
 
 use super::errors::{PeerError, silent};
 
-/// The number of addresses that are tried.
+/// The most addresses of one host that are tried.
 const ADDRESSES_MAX: usize = 16;
 /// Above this number, hosts without a running lookup are forgotten.
 const HOSTS_MAX: usize = 1_024;
-/// A working resolver responds in this time.
+/// How long to wait for a lookup before the last known addresses are used. A working resolver
+/// responds in this time.
 const FRESH_WITHIN: Duration = Duration::from_millis(200);
 
 type Resolving = Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send>>;
@@ -26,17 +27,17 @@ type Resolving = Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send
 /// Looks up the addresses of a host and port.
 pub(super) type Resolve = Arc<dyn Fn(String, u16) -> Resolving + Send + Sync>;
 
-/// `None` while the lookup runs.
+/// The receiver for the result of a lookup, which is `None` while the lookup runs.
 type Lookup = watch::Receiver<Option<Result<Vec<SocketAddr>, PeerError>>>;
 
 struct Host {
     lookup: Lookup,
-    /// The result of the last successful lookup before that one.
+    /// The addresses from the last successful lookup before `lookup`.
     known: Option<Vec<SocketAddr>>,
 }
 
 impl Host {
-    /// The task may also have ended with its runtime.
+    /// Whether the lookup still runs. It does not if its task has ended with its runtime.
     fn is_running(&self) -> bool {
         self.lookup.borrow().is_none() && self.lookup.has_changed().is_ok()
     }
@@ -86,26 +87,34 @@ impl Resolver {
 
     /// Returns the running lookup or a new one, and the last known addresses.
     fn look_up(&self, host: &str, port: u16) -> (Lookup, Option<Vec<SocketAddr>>) {
-        let (mut hosts, key) = (self.hosts(), (host.to_owned(), port));
+        let mut hosts = self.hosts();
+        let key = (host.to_owned(), port);
         let known = match hosts.get(&key) {
-            Some(it) if it.is_running() => return (it.lookup.clone(), it.known.clone()),
-            Some(it) => (it.lookup.borrow().clone())
+            Some(entry) if entry.is_running() => {
+                return (entry.lookup.clone(), entry.known.clone());
+            }
+            Some(entry) => (entry.lookup.borrow().clone())
                 .and_then(Result::ok)
-                .or_else(|| it.known.clone()),
+                .or_else(|| entry.known.clone()),
             None => None,
         };
+
         if hosts.len() >= HOSTS_MAX {
-            hosts.retain(|_, it| it.is_running());
+            hosts.retain(|_, entry| entry.is_running());
         }
+
         let (sender, lookup) = watch::channel(None);
         let resolving = (self.resolve)(host.to_owned(), port);
         tokio::spawn(async move {
             sender.send_replace(Some(match resolving.await {
-                Ok(found) if found.is_empty() => Err(silent("the host has no address".to_owned())),
-                Ok(found) => Ok(found),
+                Ok(addresses) if addresses.is_empty() => {
+                    Err(silent("the host has no address".to_owned()))
+                }
+                Ok(addresses) => Ok(addresses),
                 Err(error) => Err(silent(format!("cannot resolve the host: {error}"))),
             }));
         });
+
         let result = (lookup.clone(), known.clone());
         hosts.insert(key, Host { lookup, known });
         result

@@ -13,7 +13,7 @@ use crate::server::security::Security;
 /// The settings of connections to other controllers.
 #[derive(Clone, Debug)]
 pub struct PeerSettings {
-    /// This node, which is never called.
+    /// The id of this node, to which it never connects.
     pub node_id: NodeId,
     /// The advertised endpoints of this node (host, port), to recognize it among the bootstrap
     /// servers.
@@ -21,11 +21,11 @@ pub struct PeerSettings {
     /// Addresses that an operator gave and no controller advertises: the leader may be behind one.
     /// Empty on a controller.
     pub entrances: Vec<HostPort>,
-    /// For each step of connecting, and for each response.
+    /// The timeout of each step of connecting, and of each response.
     pub request_timeout: Duration,
     /// The idle time after which a connection is closed, unless it is to be kept open.
     pub idle_max: Option<Duration>,
-    /// TLS and SASL.
+    /// The TLS and SASL config.
     pub security: Security,
 }
 
@@ -35,7 +35,8 @@ pub(super) struct Shared {
     pub(super) resolver: Arc<Resolver>,
 }
 
-/// Each change under these locks is one step, so a panic leaves nothing inconsistent.
+/// Locks a mutex even if it is poisoned. Each change under these locks is one step, so a panic
+/// leaves nothing inconsistent.
 pub(in crate::server) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -8,11 +8,11 @@ use kraftd_core::raft::PeerName;
 /// The status of the connection to another node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerStatus {
-    /// The node.
+    /// The node to which the connection leads.
     pub name: PeerName,
     /// The host of the last attempt, from the configuration or from the quorum.
     pub host: String,
-    /// Its port.
+    /// The port of the last attempt.
     pub port: u16,
     /// The addresses of the host at the last attempt; empty if the lookup failed.
     pub addresses: Vec<SocketAddr>,

@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use super::errors::{PeerError, silent, unserved};
 
-/// The timeout of each step, and who learns of the progress.
+/// The timeout of each step of connecting, and the callback that is told of each finished step.
 #[derive(Clone, Copy)]
 pub(super) struct Steps<'a> {
     pub(super) limit: Duration,
@@ -20,7 +20,7 @@ impl Steps<'_> {
         Self { limit, progressed }
     }
 
-    /// For a step with which a protocol begins.
+    /// Runs the first step of a protocol. A timeout here means that the port is not served.
     pub(super) async fn run_first<T>(
         self,
         step: impl Future<Output = Result<T, PeerError>>,
@@ -29,7 +29,8 @@ impl Steps<'_> {
         result.inspect(|_| (self.progressed)())
     }
 
-    /// `lacking` names what the step waits for.
+    /// Runs a step within the timeout. `lacking` names what the step waits for, for the error
+    /// message.
     pub(super) async fn run<T>(
         self,
         lacking: &str,

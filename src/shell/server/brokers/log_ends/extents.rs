@@ -55,7 +55,9 @@ pub(in crate::server) async fn read(
     // In this order, the start of a growing log is never above its end.
     let starts = list_offsets(&mut broker.connection, batch, Edge::Start).await?;
     let ends = list_offsets(&mut broker.connection, batch, Edge::End).await?;
-    let (mut results, mut readings) = (Vec::with_capacity(batch.len()), Vec::new());
+
+    let mut results = Vec::with_capacity(batch.len());
+    let mut readings = Vec::new();
     for (at, (edges, partition)) in starts.into_iter().zip(ends).zip(batch).enumerate() {
         results.push(match edges {
             (Err(why), _) | (_, Err(why)) => Err(why),
@@ -73,12 +75,14 @@ pub(in crate::server) async fn read(
     if readings.is_empty() {
         return Ok(results);
     }
+
     let defaults = broker.defaults().await?;
     read_searches(&mut broker.connection, &mut readings, defaults).await?;
     read_sizes(&mut broker.connection, &mut readings, defaults).await?;
     // A broker reads no further request for a while after it has throttled one.
     read_retention(&mut broker.connection, &mut readings, defaults).await?;
     read_epochs(&mut broker.connection, &mut readings).await?;
+
     for reading in readings {
         let at = reading.at;
         results[at] = reading.finish(defaults);
@@ -88,7 +92,7 @@ pub(in crate::server) async fn read(
 
 /// The details of one log, while they are incomplete.
 struct Reading<'a> {
-    /// The position in the batch.
+    /// The position of the partition in the batch.
     at: usize,
     partition: &'a QueriedPartition,
     questions: &'a Questions,
@@ -99,10 +103,11 @@ struct Reading<'a> {
 }
 
 impl<'a> Reading<'a> {
-    /// `None` for a partition without questions.
+    /// Begins to read the details of a log. Returns `None` for a partition without questions.
     fn begin(at: usize, partition: &'a QueriedPartition, start: Listed, end: i64) -> Option<Self> {
         let questions = partition.questions.as_deref()?;
         let searches = questions.searches.iter();
+        let has_records = start.offset < end;
         Some(Self {
             at,
             partition,
@@ -111,7 +116,7 @@ impl<'a> Reading<'a> {
             end,
             progress: Search::begin(start, end, partition.leader_epoch),
             details: Details {
-                first_epoch: start.epoch.filter(|_| start.offset < end),
+                first_epoch: if has_records { start.epoch } else { None },
                 searches: searches
                     .map(|search| (*search, SearchResult::Unknown))
                     .collect(),
@@ -177,7 +182,8 @@ impl<'a> Reading<'a> {
     }
 }
 
-/// Leaves readings unfinished only after a throttled response.
+/// Fetches the ends of leader epochs until no reading needs another one. It leaves readings
+/// unfinished only after a throttled response.
 async fn read_epochs(
     connection: &mut Connection,
     readings: &mut [Reading<'_>],
@@ -204,7 +210,8 @@ async fn read_epochs(
     }
 }
 
-/// A request can name a partition only once, so each further search needs another request.
+/// Runs the searches by timestamp. A request can name a partition only once, so each further search
+/// needs another request.
 async fn read_searches(
     connection: &mut Connection,
     readings: &mut [Reading<'_>],
@@ -265,13 +272,16 @@ async fn read_sizes(
     Ok(())
 }
 
-/// Without an answer, no message counts as expired.
+/// Finds the first message of each log that is within its retention time. Without an answer, no
+/// message counts as expired.
 async fn read_retention(
     connection: &mut Connection,
     readings: &mut [Reading<'_>],
     defaults: Cleanup,
 ) -> Result<(), PeerError> {
-    let (now, mut open, mut times) = (wall_clock().0, Vec::new(), Vec::new());
+    let now = wall_clock().0;
+    let mut expiring = Vec::new();
+    let mut times = Vec::new();
     let wanted = readings.iter_mut();
     for reading in wanted.filter(|reading| reading.questions.wants_first_retained) {
         reading.details.first_retained = Some(reading.start);
@@ -279,16 +289,17 @@ async fn read_retention(
         // Negative timestamps have special meanings.
         if let Some(age) = expiry_ms.filter(|age| *age < now) {
             times.push((reading.partition, now - age));
-            open.push(reading);
+            expiring.push(reading);
         }
     }
     if times.is_empty() {
         return Ok(());
     }
+
     let request = wire::list_by_time(&times);
     let response = connection.call(apis::LIST_OFFSETS, &request, &shapes::LIST_OFFSETS_RESPONSE);
     let partitions = times.iter().map(|(partition, _)| *partition);
-    for (reading, listed) in open
+    for (reading, listed) in expiring
         .into_iter()
         .zip(wire::listed(partitions, &response.await?))
     {

@@ -27,7 +27,8 @@ pub struct Recipient {
     pub address: HostPort,
 }
 
-/// The named listener, or else the first one. It must have the protocol of `settings`.
+/// The broker's endpoint on the named listener, or else its first one. The endpoint must have the
+/// protocol of `settings`.
 pub(in crate::server::brokers) fn endpoint<'a>(
     broker: &'a Broker,
     settings: &PeerSettings,
@@ -40,7 +41,7 @@ pub(in crate::server::brokers) fn endpoint<'a>(
 }
 
 impl Recipient {
-    /// At its [`endpoint`].
+    /// The recipient for a broker at its [`endpoint`]; `None` if it has none.
     pub(in crate::server) fn of(
         broker: &Broker,
         settings: &PeerSettings,
@@ -48,11 +49,13 @@ impl Recipient {
         listener: Option<&str>,
     ) -> Option<Self> {
         let endpoint = endpoint(broker, settings, listener)?;
-        let (host, port) = (endpoint.host.clone(), endpoint.port);
         Some(Self {
             cluster_id: cluster_id.to_owned(),
             broker: broker.id,
-            address: HostPort { host, port },
+            address: HostPort {
+                host: endpoint.host.clone(),
+                port: endpoint.port,
+            },
         })
     }
 }
@@ -61,12 +64,13 @@ impl Recipient {
 pub struct Identified {
     pub(in crate::server::brokers) connection: Connection,
     broker: NodeId,
-    /// The broker's settings, once they were requested.
+    /// The broker's default cleanup configs, once they were requested.
     defaults: Option<Cleanup>,
 }
 
 impl Identified {
-    /// Without a proof, for queries on which no election depends.
+    /// Wraps a connection without a proof of the broker's id, for queries on which no election
+    /// depends.
     pub(in crate::server::brokers) const fn assumed(
         connection: Connection,
         broker: NodeId,
@@ -78,26 +82,29 @@ impl Identified {
         }
     }
 
-    /// A broker of Kafka 4.4 checks its id in ApiVersions. An older one describes the configuration
-    /// only for its own id, which needs a right. The inner error says why there is no proof.
+    /// Checks that the connection leads to the expected broker. A broker of Kafka 4.4 checks its id
+    /// in ApiVersions. An older one describes its configs only for its own id, which needs a
+    /// permission. The inner error says why there is no proof.
     pub(super) async fn check(
         mut connection: Connection,
         to: &Recipient,
     ) -> Result<Result<Self, QueryFailure>, PeerError> {
         let broker = to.broker;
         let failed = |api, code| Garbage(format!("{api} failed with {code}"));
-        let (responder, defaults) = match connection.supports(apis::IDENTIFY) {
-            true => match identify(&mut connection, to).await? {
+        let (responder, defaults) = if connection.supports(apis::IDENTIFY) {
+            match identify(&mut connection, to).await? {
                 ErrorCode::None => (Responder::Broker(broker), None),
                 ErrorCode::RebootstrapRequired => (Responder::Other, None),
                 code => return Err(failed("ApiVersions", code).into()),
-            },
-            false => match describe(&mut connection, broker).await? {
+            }
+        } else {
+            match describe(&mut connection, broker).await? {
                 Ok((id, cleanup)) => (Responder::Broker(id), Some(cleanup)),
                 Err(ErrorCode::ClusterAuthorizationFailed) => (Responder::Unproven, None),
                 Err(code) => return Err(failed("DescribeConfigs", code).into()),
-            },
+            }
         };
+
         Ok(responder.check(broker).map(|()| Self {
             connection,
             broker,
@@ -105,7 +112,8 @@ impl Identified {
         }))
     }
 
-    /// The settings for topics without their own. They are unknown without DESCRIBE_CONFIGS.
+    /// The broker's cleanup configs for topics without their own. They are unknown without
+    /// DESCRIBE_CONFIGS.
     pub(super) async fn defaults(&mut self) -> Result<Cleanup, PeerError> {
         if let Some(known) = self.defaults {
             return Ok(known);
@@ -126,7 +134,7 @@ async fn identify(connection: &mut Connection, to: &Recipient) -> Result<ErrorCo
     Ok(ErrorCode::of(response.error_code))
 }
 
-/// Returns the true id of the broker.
+/// Describes the broker's configs. Returns its true id and its default cleanup configs.
 async fn describe(
     connection: &mut Connection,
     broker: NodeId,

@@ -23,15 +23,17 @@ use crate::server::peer::errors::PeerError;
 use crate::server::peer::shared::PeerSettings;
 use crate::wire::log_ends::Edge;
 
-/// A broker handles a request on one thread, which its clients need too.
+/// The most partitions in one request. A broker handles a request on one thread, which its clients
+/// need too.
 const BATCH_MAX: usize = 2_000;
-/// For each step. A busy broker must not look like one that clients cannot use.
+/// The timeout of each step of a connection test. It is long, because a busy broker must not look
+/// like one that clients cannot use.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(6);
-/// Ends the error for a listener with another protocol than that of the client.
+/// The end of the error message for a listener whose protocol differs from the client's.
 const UNLIKE_CLIENT: &str = ", unlike security.protocol in the client config";
-/// A peer chooses parts of an error.
+/// The longest error message that is kept. A peer chooses parts of it.
 const ERROR_CHARS_MAX: usize = 200;
-/// Enough for a batch of topics with the longest names.
+/// The largest accepted response. It is enough for a batch of topics with the longest names.
 pub(super) const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// Queries a broker over one connection. Questions need READ on the topics, and everything else
@@ -133,7 +135,9 @@ pub(super) async fn attempt(
     to: &Recipient,
     response_bytes_max: usize,
 ) -> Result<Identified, Attempt> {
-    let (address, deadline) = (&to.address, Instant::now() + settings.request_timeout);
+    let address = &to.address;
+    let deadline = Instant::now() + settings.request_timeout;
+
     let (step, failure) =
         match Connection::open_limited(settings, address, response_bytes_max).await {
             Ok(connection) => match Identified::check(connection, to).await {
@@ -236,7 +240,8 @@ impl From<PeerError> for QueryFailure {
     }
 }
 
-/// A listener with another protocol only closes the connection, as a stopping broker does.
+/// The failure to report if only one side uses TLS. This needs a test of the port, because a
+/// listener with another protocol only closes the connection, as a stopping broker does.
 async fn tls_mismatch(settings: &PeerSettings, to: &HostPort) -> Option<QueryFailure> {
     let tls = settings.security.outgoing.tls.as_ref();
     let port = Port::examine(to, tls, settings.request_timeout).await?;
@@ -249,7 +254,8 @@ async fn tls_mismatch(settings: &PeerSettings, to: &HostPort) -> Option<QueryFai
     (port.has_tls != tls.is_some()).then_some(QueryFailure::Rejected(text))
 }
 
-/// A listener with SASL closes the connection at the first request without a login.
+/// The failure to report if the listener needs SASL and the client has none. Such a listener closes
+/// the connection at the first unauthenticated request.
 async fn missing_login(settings: &PeerSettings, to: &HostPort) -> Option<QueryFailure> {
     if settings.security.outgoing.login.is_some() {
         return None;

@@ -7,7 +7,8 @@ use kraftd_core::types::log_end::NoLogEnd;
 
 use crate::wire::log_ends::{Fetched, Listed};
 
-/// The last record is mostly of a recent epoch. After so many single steps, the search bisects.
+/// The search goes back this many single epochs before it bisects, because the last record is
+/// mostly of a recent epoch.
 const SINGLE_STEPS: u8 = 3;
 
 #[derive(Clone, Copy, Debug)]
@@ -27,14 +28,15 @@ pub(super) struct Search {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Progress {
     Open(Search),
-    /// A log without records has no last epoch.
+    /// The search has ended with the epoch of the last record. A log without records has none.
     Done(Result<Option<i32>, NoLogEnd>),
 }
 
 const UNAVAILABLE: Progress = Progress::Done(Err(NoLogEnd::Unavailable));
 
 impl Search {
-    /// Even an empty log takes one step, which checks the topic id and the right to read.
+    /// Begins the search for the last epoch of a log. Even an empty log takes one step, which
+    /// checks the topic id and the permission to read.
     pub(super) fn begin(start: Listed, end: i64, leader_epoch: i32) -> Progress {
         let low = start.epoch.unwrap_or(0);
         if low > leader_epoch {
@@ -64,23 +66,35 @@ impl Search {
         }
     }
 
-    /// `answer` is `None` if [`Self::epoch`] is above all epochs of the replica.
+    /// Advances the search with the broker's answer, which is `None` if [`Self::epoch`] is above
+    /// all epochs of the replica.
     pub(super) fn step(mut self, answer: Option<Fetched>) -> Progress {
-        let (start, end, requested) = (self.start, self.end, self.epoch());
+        let Self { start, end, .. } = self;
+        let requested = self.epoch();
         let done = |last_epoch| Progress::Done(Ok(last_epoch));
+
         match answer {
             _ if start == end => return done(None),
             // Nonsense, or retention has just deleted the last record and its epoch.
-            Some(it) if it.epoch > requested || it.log_start >= end => return UNAVAILABLE,
+            Some(fetched) if fetched.epoch > requested || fetched.log_start >= end => {
+                return UNAVAILABLE;
+            }
             // A broker repeats any epoch below its first one. So without the epochs of its
             // records, it confirms 0, and 1 as well.
-            Some(it) if self.has_converged() && it.epoch > 0 => return UNAVAILABLE,
+            Some(fetched) if self.has_converged() && fetched.epoch > 0 => return UNAVAILABLE,
             _ if self.has_converged() => return done(Some(0)),
-            Some(it) if it.end >= end => (self.high, self.is_high_confirmed) = (it.epoch, true),
+            Some(fetched) if fetched.end >= end => {
+                self.high = fetched.epoch;
+                self.is_high_confirmed = true;
+            }
             Some(_) if requested == self.high => return UNAVAILABLE,
             Some(_) => self.low = requested + 1,
-            None => (self.high, self.is_high_confirmed) = (requested - 1, false),
+            None => {
+                self.high = requested - 1;
+                self.is_high_confirmed = false;
+            }
         }
+
         self.steps += 1;
         if self.low > self.high {
             UNAVAILABLE
