@@ -7,7 +7,8 @@ use std::cell::RefCell;
 
 use bytes::Bytes;
 
-/// Smaller blocks share their pages, which the allocator looks at often.
+/// The size from which a buffer is freed on the thread that filled it. Smaller blocks share their
+/// pages, which the allocator looks at often.
 const LARGE_BYTES: usize = 128 << 10;
 
 thread_local! {

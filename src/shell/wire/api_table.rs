@@ -18,24 +18,24 @@ use super::rejections::{self, Decode as _};
 use super::{acls, hosts, shapes};
 
 const ENVELOPE_KEY: i16 = 58;
-/// Items of a request that are decoded: twice the limit of every rule, so that the rule can reject
-/// slightly larger requests item by item.
+/// The most items of a request that are decoded: twice the limit of every rule, so that the rule
+/// can reject slightly larger requests item by item.
 const ITEMS_MAX: usize = 2 * controller::ITEMS_MAX;
-/// The same for rules that accept as many items as one operation may write records. Each item may
-/// have a partition and a configuration key.
+/// Like [`ITEMS_MAX`], for rules that accept as many items as one operation may write records. Each
+/// item may have a partition and a config.
 const RECORD_ITEMS_MAX: usize = 5 * controller::RECORDS_PER_OPERATION_MAX;
 
 /// The permission that a request needs before it is executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Permission {
-    /// This operation on the cluster.
+    /// The request needs this operation on the cluster.
     Cluster(Operation),
     /// The API's own code checks the resources that the request names.
     PerResource,
     None,
 }
 
-/// One API.
+/// One API that the listeners serve: a row of the table.
 #[derive(Debug)]
 pub(crate) struct Api {
     pub(crate) key: i16,
@@ -49,7 +49,7 @@ pub(crate) struct Api {
     response_max: i16,
     pub(crate) shape: &'static Shape,
     pub(crate) permission: Permission,
-    /// Brokers may forward it in an Envelope.
+    /// Whether brokers may forward the request in an Envelope.
     pub(crate) is_forwardable: bool,
     /// The response may be large: the next request is not read before it is sent.
     pub(crate) blocks_next: bool,
@@ -68,8 +68,9 @@ impl Api {
         self
     }
 
-    /// A broker of 3.9 forwards the bytes of its client, in any version of that release. Newer
-    /// brokers offer only the versions that they have themselves, so the old ones do no harm.
+    /// Also serves the versions that only Kafka 3 has. A broker of 3.9 forwards the bytes of its
+    /// client, in any version of that release. Newer brokers offer only the versions that they have
+    /// themselves, so the old ones do no harm.
     const fn with_versions_of_kafka_3(mut self) -> Self {
         self.served_min = 0;
         self
@@ -157,9 +158,10 @@ pub(crate) fn find(key: i16) -> Option<&'static Api> {
 /// The name of each API that the listeners serve, by its place in the table.
 #[must_use]
 pub const fn served_api(at: usize) -> Option<&'static str> {
-    match at < TABLE.len() {
-        true => Some(TABLE[at].name),
-        false => None,
+    if at < TABLE.len() {
+        Some(TABLE[at].name)
+    } else {
+        None
     }
 }
 
@@ -197,7 +199,7 @@ macro_rules! api {
     };
 }
 
-/// A request for the active controller.
+/// Defines the row of an API that the active controller handles.
 macro_rules! controller {
     ($key:literal $name:ident $min:literal-$max:literal $shape:ident, $permission:expr,
      $type:ty) => {
@@ -207,7 +209,7 @@ macro_rules! controller {
     };
 }
 
-/// A request that the listener answers itself.
+/// Defines the row of an API that the listener answers itself.
 macro_rules! local {
     ($key:literal $name:ident $min:literal-$max:literal $shape:ident, $permission:expr,
      $type:ty) => {
@@ -217,7 +219,7 @@ macro_rules! local {
     };
 }
 
-/// A request for the consensus core.
+/// Defines the row of an API that the consensus core handles.
 macro_rules! raft {
     ($key:literal $name:ident $min:literal-$max:literal $shape:ident, $permission:expr,
      |$request:ident: $type:ty, $meta:ident| $decoded:expr) => {

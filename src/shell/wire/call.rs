@@ -14,7 +14,7 @@ use kraftd_core::records::rpc::ApiVersionsRequest;
 /// The metadata of a request, from its header and its connection.
 #[derive(Debug)]
 pub(crate) struct RequestMeta<'a> {
-    /// Of this node.
+    /// The settings of this node.
     pub(crate) settings: &'a Settings,
     pub(crate) key: i16,
     pub(crate) version: i16,
@@ -50,7 +50,7 @@ pub(crate) enum Call {
     Core(Box<Request>),
     /// The request has a response already: its encoded body.
     Answered(BytesMut),
-    /// The request was not decoded.
+    /// The request has too many items, so it was not decoded.
     TooManyItems,
 }
 

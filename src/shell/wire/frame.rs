@@ -8,11 +8,12 @@ use super::check::{Cursor, ShapeFault};
 pub(crate) const LENGTH_BYTES: usize = 4;
 /// The shortest request header: API key, version, correlation id.
 pub(crate) const HEADER_BYTES_MIN: usize = 8;
-/// ApiVersions. Clients send it before they know which versions a server supports, so its response
-/// has the oldest header in every version.
+/// The API key of ApiVersions. Clients send it before they know which versions a server supports,
+/// so its response has the oldest header in every version.
 pub(crate) const API_VERSIONS_KEY: i16 = 18;
 
-/// The first buffer of a response: enough for a new topic, or for a small batch of records.
+/// The initial size of the buffer of a response: enough for a new topic, or for a small batch of
+/// records.
 const RESPONSE_BYTES: usize = 2048;
 
 /// Why the first bytes of a frame are invalid.
@@ -23,7 +24,7 @@ pub(crate) enum FrameFault {
         length: usize,
         bytes_max: usize,
     },
-    /// Shorter than a header.
+    /// The frame's length is less than that of a request header.
     TooShort(usize),
     /// The client speaks TLS to a plaintext listener.
     TlsHello,

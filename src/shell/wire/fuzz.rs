@@ -37,7 +37,7 @@ pub fn request(mut bytes: Bytes, settings: &Settings) -> bool {
     read().is_some()
 }
 
-/// Also encodes the rejection, which reads the body again.
+/// Decodes a request body. It also encodes the rejection, which reads the body again.
 fn decode(api: &Api, version: i16, body: CheckedBody, settings: &Settings) -> Option<Call> {
     let body = super::old_versions::upgrade_request(api, version, body).ok()?;
     let meta = RequestMeta {

@@ -10,7 +10,7 @@ use kraftd_core::controller::configs::quota_names::IP;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Form {
     Address,
-    /// Rejected without a lookup.
+    /// The name is rejected without a lookup.
     InvalidAddress,
     Name,
 }

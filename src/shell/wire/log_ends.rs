@@ -10,7 +10,7 @@ use kafka_protocol::protocol::StrBytes;
 use kraftd_core::types::ErrorCode;
 use kraftd_core::types::log_end::{NoLogEnd, QueriedPartition, SearchResult, TimeSearch};
 
-/// For this replica id, followers answer too, and the high watermark is no limit.
+/// The replica id for which followers answer too, and the high watermark is no limit.
 const DEBUGGING_REPLICA: BrokerId = BrokerId(-2);
 const CONSUMER: BrokerId = BrokerId(-1);
 /// The special timestamps of ListOffsets.
@@ -28,7 +28,8 @@ pub(crate) struct Listed {
     pub(crate) offset: i64,
     /// Negative, unless a search by time has found a message that has a timestamp.
     pub(crate) timestamp: i64,
-    /// At the end of a log, this is the partition's epoch and says nothing about the records.
+    /// The leader epoch at the offset. At the end of a log, this is the partition's epoch and says
+    /// nothing about the records.
     pub(crate) epoch: Option<i32>,
 }
 
@@ -82,8 +83,8 @@ pub(crate) fn list_by_time(times: &[(&QueriedPartition, i64)]) -> m::ListOffsets
         .with_topics(topics.collect())
 }
 
-/// In the order of `batch`; a broker has its own order. `None` if no message is as new as the
-/// requested time.
+/// The offsets in a ListOffsets response, in the order of `batch` and not in the broker's. An
+/// offset is `None` if no message is as new as the requested time.
 pub(crate) fn listed<'a>(
     batch: impl ExactSizeIterator<Item = &'a QueriedPartition>,
     response: &m::ListOffsetsResponse,
@@ -189,30 +190,35 @@ pub(crate) fn fetch(epochs: &[(&QueriedPartition, i32)]) -> m::FetchRequest {
         .with_topics(topics.collect())
 }
 
-/// In the order of `epochs`. `None` for an epoch above all epochs of the replica.
+/// The ends of the epochs in a Fetch response, in the order of `epochs`. An end is `None` for an
+/// epoch above all epochs of the replica.
 pub(crate) fn epoch_ends(
     epochs: &[(&QueriedPartition, i32)],
     response: &m::FetchResponse,
 ) -> Vec<Result<Option<Fetched>, NoLogEnd>> {
-    let missing = match response.throttle_time_ms > 0 {
-        true => NoLogEnd::Throttled,
-        false => NoLogEnd::Unavailable,
+    let missing = if response.throttle_time_ms > 0 {
+        NoLogEnd::Throttled
+    } else {
+        NoLogEnd::Unavailable
     };
-    let mut found = HashMap::with_capacity(epochs.len());
+
+    let mut by_partition = HashMap::with_capacity(epochs.len());
     for topic in &response.responses {
         let partitions = topic.partitions.iter();
-        found.extend(partitions.map(|it| ((topic.topic_id, it.partition_index), it)));
+        by_partition.extend(partitions.map(|data| ((topic.topic_id, data.partition_index), data)));
     }
+
     let read = |(partition, _): &(&QueriedPartition, i32)| {
-        let it = found.get(&(partition.topic_id, partition.index.0));
-        let it = it.ok_or(missing)?;
-        let (epoch, end) = (it.diverging_epoch.epoch, it.diverging_epoch.end_offset);
-        match ErrorCode::of(it.error_code) {
+        let data = by_partition.get(&(partition.topic_id, partition.index.0));
+        let data = data.ok_or(missing)?;
+        let epoch = data.diverging_epoch.epoch;
+        let end = data.diverging_epoch.end_offset;
+        match ErrorCode::of(data.error_code) {
             ErrorCode::None if epoch >= 0 && end >= 0 => Ok(Some(Fetched {
                 epoch,
                 end,
-                log_start: it.log_start_offset,
-                watermark: it.high_watermark,
+                log_start: data.log_start_offset,
+                watermark: data.high_watermark,
             })),
             ErrorCode::OffsetOutOfRange => Ok(None),
             code => Err(reason(code)),

@@ -70,12 +70,13 @@ pub(crate) fn reject_unregister_controller(
     Ok(BytesMut::from(&out[..]))
 }
 
-/// Clones share the text, so that one message for each item costs little.
+/// The message of an error. Its clones share the text, so that one message for each item costs
+/// little.
 fn message(error: &ApiError) -> Option<StrBytes> {
     error.message.clone().map(StrBytes::from_string)
 }
 
-/// Responses with an error code at the top level, some with a message.
+/// Implements the rejection for responses with an error code at the top level, some with a message.
 macro_rules! top_level {
     ($($request:ty => $response:ident $($message:ident)?;)*) => {
         $(impl Reject for $request {
@@ -118,8 +119,8 @@ top_level! {
     m::UpdateFeaturesRequest => UpdateFeaturesResponse with_error_message;
 }
 
-/// Responses with an error code and a message in each item. `$with` copies a field of the request's
-/// item.
+/// Implements the rejection for responses with an error code and a message in each item. `$with`
+/// copies a field of the request's item.
 macro_rules! per_item {
     ($($request:ident.$items:ident => $response:ident.$results:ident:
         $module:ident::$result:ident $(, $with:ident($field:ident))*;)*) => {

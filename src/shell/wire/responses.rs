@@ -12,7 +12,8 @@ use kraftd_core::records::rpc::Message;
 use super::raft::responses as raft;
 use super::raft::voters;
 
-/// With more records, their copy takes longer than the encoding.
+/// The most bytes of records in a fetch response whose encoding is reused. With more, the copy
+/// takes longer than the encoding.
 const SHARED_RECORD_BYTES_MAX: usize = 16 << 10;
 
 /// A response to a fetch, with its body.
@@ -23,7 +24,8 @@ struct Encoded {
 }
 
 thread_local! {
-    /// A commit sends the same response to all brokers. An upgrade leaves them in two versions.
+    /// The last two encoded fetch responses. A commit sends the same response to all brokers, and
+    /// during an upgrade they use two versions.
     static FETCHED: RefCell<[Option<Encoded>; 2]> = const { RefCell::new([None, None]) };
 }
 

@@ -46,11 +46,13 @@ impl Copy<'_> {
         match kind {
             Kind::Struct(fields) => return self.fields(fields),
             Kind::Array(element) => {
-                let count = match self.is_lost {
-                    true => (!null).then_some(0),
-                    false => self.walk.length(&mut self.cursor, kind, null)?,
+                let count = if self.is_lost {
+                    (!null).then_some(0)
+                } else {
+                    self.walk.length(&mut self.cursor, kind, null)?
                 };
                 self.length(kind, count.map(|count| u8::from(count > 0)));
+
                 if count.is_some_and(|count| count > 0) {
                     self.value(*element, false)?;
                 }
@@ -65,6 +67,7 @@ impl Copy<'_> {
                 } else {
                     self.walk.value(&mut self.cursor, kind, null)?;
                 }
+
                 let copied = &self.cursor.bytes[start..self.cursor.position()];
                 self.out.extend_from_slice(copied);
             }

@@ -48,7 +48,7 @@ pub(crate) enum Kind {
     Partition,
     Int64,
     Uuid,
-    /// The decoder checks that it is UTF-8.
+    /// A string. The decoder checks that it is UTF-8.
     Str,
     Bytes,
     Array(&'static Self),
@@ -57,8 +57,8 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// Arrays of numbers are not limited: lists of brokers are short in valid requests, and an
-    /// element costs only its own bytes.
+    /// Whether this is a plain number. Arrays of numbers are not limited: lists of brokers are
+    /// short in valid requests, and an element costs only its own bytes.
     const fn is_number(self) -> bool {
         matches!(
             self,
@@ -80,7 +80,8 @@ impl Kind {
             Self::Array(_) => 24,
             Self::Struct(fields) => {
                 // The map of unknown tagged fields, then the fields of all versions.
-                let (mut sum, mut at) = (24, 0);
+                let mut sum = 24;
+                let mut at = 0;
                 while at < fields.len() {
                     sum += fields[at].kind.memory_bytes();
                     at += 1;
@@ -209,7 +210,7 @@ impl std::error::Error for ShapeFault {}
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ShapeError {
     pub(crate) fault: ShapeFault,
-    /// Empty before the first field.
+    /// The name of the field with the fault; empty before the first field.
     pub(crate) field: &'static str,
 }
 

@@ -10,10 +10,10 @@ use kraftd_core::types::ids::METADATA_TOPIC_ID;
 
 use super::{local_status, metadata_topic, text};
 
-/// The first ApiVersions on a connection. All releases with a quorum know it, and it reports
-/// features whose lowest level is 0 (KIP-584).
+/// The version of the first ApiVersions on a connection. All releases with a quorum know it, and it
+/// reports features whose lowest level is 0 (KIP-584).
 pub(crate) const API_VERSIONS_MAX: i16 = 4;
-/// The first ApiVersions with the software's name and with tagged fields.
+/// The first version of ApiVersions with the software's name and with tagged fields.
 const API_VERSIONS_FLEXIBLE_SINCE: i16 = 3;
 
 /// An API of other controllers.
@@ -39,10 +39,11 @@ const fn api(key: ApiKey, versions: (i16, i16), flexible_since: i16) -> Api {
 pub(crate) const VOTE: Api = api(ApiKey::Vote, (0, 2), 0);
 pub(crate) const BEGIN_QUORUM_EPOCH: Api = api(ApiKey::BeginQuorumEpoch, (0, 1), 1);
 pub(crate) const END_QUORUM_EPOCH: Api = api(ApiKey::EndQuorumEpoch, (0, 1), 1);
-/// Below version 13 topics have names, which controllers reject.
+/// Fetch is sent from version 13 on. Older versions identify topics by name, which controllers
+/// reject.
 pub(crate) const FETCH: Api = api(ApiKey::Fetch, (13, 18), 12);
 pub(crate) const FETCH_SNAPSHOT: Api = api(ApiKey::FetchSnapshot, (0, 1), 0);
-/// Version 1 adds a flag (KIP-1186).
+/// Version 1 of AddRaftVoter adds the flag `ack_when_committed` (KIP-1186).
 pub(crate) const ADD_VOTER: Api = api(ApiKey::AddRaftVoter, (0, 1), 0);
 pub(crate) const REMOVE_VOTER: Api = api(ApiKey::RemoveRaftVoter, (0, 0), 0);
 pub(crate) const UPDATE_VOTER: Api = api(ApiKey::UpdateRaftVoter, (0, 0), 0);
@@ -55,10 +56,10 @@ pub(crate) const API_VERSIONS: Api = api(
 pub(crate) const IDENTIFY: Api = api(ApiKey::ApiVersions, (5, 5), API_VERSIONS_FLEXIBLE_SINCE);
 pub(crate) const REGISTER_CONTROLLER: Api = api(ApiKey::ControllerRegistration, (0, 0), 0);
 pub(crate) const DESCRIBE_QUORUM: Api = api(ApiKey::DescribeQuorum, (0, 2), 0);
-/// Version 0 cannot request controllers.
+/// DescribeCluster is sent in version 1, because version 0 cannot request controllers.
 pub(crate) const DESCRIBE_CLUSTER: Api = api(ApiKey::DescribeCluster, (1, 1), 0);
 pub(crate) const DESCRIBE_CONFIGS: Api = api(ApiKey::DescribeConfigs, (4, 4), 4);
-/// Only brokers serve it.
+/// Only brokers serve ListOffsets.
 pub(crate) const LIST_OFFSETS: Api = api(ApiKey::ListOffsets, (7, 7), 6);
 pub(crate) const ELECT_LEADERS: Api = api(ApiKey::ElectLeaders, (2, 2), 2);
 pub(crate) const REASSIGN: Api = api(ApiKey::AlterPartitionReassignments, (0, 0), 0);
@@ -72,7 +73,7 @@ pub(crate) const DESCRIBE_ACLS: Api = api(ApiKey::DescribeAcls, (3, 3), 2);
 /// From this version on, a broker also lists the fenced brokers (KIP-1073).
 pub(crate) const LIST_FENCED: Api = api(ApiKey::DescribeCluster, (2, 2), 0);
 
-/// Never sent. Only a broker with ZooKeeper offers it.
+/// LeaderAndIsr is never sent. Only a broker with ZooKeeper offers it.
 pub(crate) const LEADER_AND_ISR: Api = Api {
     key: 4,
     min: 0,
@@ -354,7 +355,7 @@ fn fetch_snapshot(request: &raft::FetchSnapshotRequest, version: i16) -> m::Fetc
         .with_topics(vec![topic])
 }
 
-/// Below version 1 the response always waits for the commit.
+/// Builds an AddRaftVoter request. Below version 1 the response always waits for the commit.
 fn add_voter(request: &raft::AddVoterRequest, version: i16) -> rpc::AddRaftVoterRequest {
     let listeners = request.endpoints.iter();
     rpc::AddRaftVoterRequest {

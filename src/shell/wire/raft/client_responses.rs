@@ -17,8 +17,7 @@ use super::{local_status, only};
 use crate::wire::check::Shape;
 use crate::wire::shapes;
 
-/// Elements of all arrays and unknown tagged fields of a response: more than a leader lists
-/// observers.
+/// The most array elements and unknown tagged fields in a response. A leader lists fewer observers.
 const ELEMENTS_MAX: usize = 20_000;
 /// The longest host name (RFC 1035).
 const HOST_BYTES_MAX: usize = 255;
@@ -73,10 +72,11 @@ pub(crate) fn decode(api: Api, version: i16, body: Bytes) -> Result<PeerAnswer, 
         apis::API_VERSIONS => match api_versions(version, &body)? {
             Versions::Known { ranges, kraft } => {
                 let is_served = |api: &Api| ranges.iter().any(|(key, ..)| *key == api.key);
-                Ok(match VOTER_APIS.iter().all(is_served) {
-                    true => PeerAnswer::Versions(kraft),
-                    false => PeerAnswer::NoController,
-                })
+                if VOTER_APIS.iter().all(is_served) {
+                    Ok(PeerAnswer::Versions(kraft))
+                } else {
+                    Ok(PeerAnswer::NoController)
+                }
             }
             Versions::Lower(_) => {
                 garbage("ApiVersions is rejected in a version that was supported")
@@ -108,10 +108,10 @@ pub(crate) fn read<M: Decodable>(
 /// The content of an ApiVersions response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Versions {
-    /// The version is not supported; this is the highest one.
+    /// The requested version is not supported. The value is the highest supported one.
     Lower(i16),
     Known {
-        /// (api key, lowest version, highest version).
+        /// The key, the lowest version and the highest version of each API.
         ranges: Vec<(i16, i16, i16)>,
         /// The range of kraft.version, both inclusive.
         kraft: Option<(u16, u16)>,
@@ -182,14 +182,15 @@ fn hint<'a>(
     }
 }
 
-/// Host and port, if they are valid.
+/// The host and the port of an endpoint; `None` if they are invalid.
 pub(crate) fn endpoint(host: &str, port: i32) -> Option<(String, u16)> {
     let port = u16::try_from(port).ok().filter(|port| *port != 0)?;
     let is_valid = !host.is_empty() && host.len() <= HOST_BYTES_MAX;
     is_valid.then(|| (host.to_owned(), port))
 }
 
-/// Each message has its own type for the same fields.
+/// Lists the node endpoints of a response. It is a macro because each message has its own type for
+/// the same fields.
 macro_rules! nodes {
     ($message:ident) => {
         $message
@@ -235,7 +236,8 @@ fn vote(message: m::VoteResponse) -> Result<PeerAnswer, Garbage> {
     Ok(PeerAnswer::Raft(Response::Vote(response)))
 }
 
-/// BeginQuorumEpoch and EndQuorumEpoch have the same fields.
+/// Defines the decoder of a BeginQuorumEpoch or EndQuorumEpoch response, which have the same
+/// fields.
 macro_rules! simple {
     ($message:ident) => {
         match top($message.error_code) {
@@ -297,19 +299,27 @@ fn fetch(message: m::FetchResponse) -> Result<PeerAnswer, Garbage> {
             leader: raft::LeaderNote::default(),
         })));
     }
+
     let nodes = message.node_endpoints;
     let partition = only(message.responses)
         .filter(|topic| topic.topic_id == METADATA_TOPIC_ID)
         .and_then(|topic| only(topic.partitions))
         .filter(|partition| partition.partition_index == 0)
         .ok_or_else(not_the_partition)?;
+
     let leader = partition.current_leader;
     let nodes = nodes
         .iter()
         .map(|node| (node.node_id, node.host.as_str(), node.port));
-    let (diverging, snapshot) = (partition.diverging_epoch, partition.snapshot_id);
+    let diverging = partition.diverging_epoch;
+    let snapshot = partition.snapshot_id;
     let error = partition_error(partition.error_code);
-    let records = partition.records.filter(|_| error == RaftError::None);
+    let records = if error == RaftError::None {
+        partition.records
+    } else {
+        None
+    };
+
     let response = raft::FetchResponse {
         error,
         hint: hint(leader.leader_id, leader.leader_epoch, nodes),
@@ -333,13 +343,19 @@ fn fetch_snapshot(message: m::FetchSnapshotResponse) -> Result<PeerAnswer, Garba
         };
         return Ok(PeerAnswer::Raft(Response::FetchSnapshot(response)));
     }
+
     let nodes = nodes!(message);
-    let topic = message.topics.first().filter(|_| message.topics.len() == 1);
+    let topic = if message.topics.len() == 1 {
+        message.topics.first()
+    } else {
+        None
+    };
     let partition = topic
         .filter(|topic| topic.name.as_str() == METADATA_TOPIC && topic.partitions.len() == 1)
         .and_then(|topic| topic.partitions.first())
         .filter(|partition| partition.index == 0)
         .ok_or_else(not_the_partition)?;
+
     let leader = &partition.current_leader;
     // The field is omitted where both are 0, and epoch 0 has no leader.
     let leader_id = if leader.leader_epoch > 0 {
@@ -347,6 +363,7 @@ fn fetch_snapshot(message: m::FetchSnapshotResponse) -> Result<PeerAnswer, Garba
     } else {
         BrokerId(-1)
     };
+
     let id = &partition.snapshot_id;
     let error = partition_error(partition.error_code);
     let response = raft::FetchSnapshotResponse {
@@ -365,7 +382,8 @@ fn fetch_snapshot(message: m::FetchSnapshotResponse) -> Result<PeerAnswer, Garba
     Ok(PeerAnswer::Raft(Response::FetchSnapshot(response)))
 }
 
-/// AddRaftVoter, RemoveRaftVoter and ControllerRegistration: the same bytes in all versions.
+/// Decodes a response to AddRaftVoter, RemoveRaftVoter or ControllerRegistration. They have the
+/// same bytes in all versions.
 fn change(body: Bytes) -> Result<raft::ChangeVoterResponse, Garbage> {
     let message: m::RemoveRaftVoterResponse = read(&shapes::ERROR_RESPONSE, 0, body)?;
     let text = message.error_message.as_deref();
@@ -385,7 +403,8 @@ fn update_voter(message: m::UpdateRaftVoterResponse) -> Result<PeerAnswer, Garba
     Ok(PeerAnswer::Raft(Response::UpdateVoter(response)))
 }
 
-/// The response has no leader and epoch with an error, and never the versions of the voters.
+/// Converts a DescribeQuorum response. With an error it has no leader and epoch, and it never has
+/// the versions of the voters.
 fn describe_quorum(
     message: m::DescribeQuorumResponse,
 ) -> Result<raft::DescribeQuorumResponse, Garbage> {

@@ -15,16 +15,17 @@ use kraftd_core::types::{
 
 use super::{conflict, notes, report};
 
-/// "kr" in ASCII. Kafka numbers its tags from 0.
+/// The tag of kraftd's tagged field: "kr" in ASCII. Kafka numbers its tags from 0.
 pub(super) const TAG: i32 = 0x6b72;
-/// Enough for 200 voters with the longest host names, with all notes and refusals.
+/// The largest encoded status. It is enough for 200 voters with the longest host names, with all
+/// notes and refusals.
 const BYTES_MAX: usize = 128 * 1024;
 const FORMAT: Format = Format {
     version: 0,
     flexible: true,
 };
 
-/// Tagged fields with the tag alone.
+/// Tagged fields that have kraftd's tag with an empty value.
 pub(super) fn mark() -> BTreeMap<i32, Bytes> {
     [(TAG, Bytes::new())].into()
 }
@@ -50,13 +51,15 @@ pub(super) fn from_fields(fields: &BTreeMap<i32, Bytes>) -> Option<Box<LocalStat
 pub(super) fn note_to_fields(note: LeaderNote) -> BTreeMap<i32, Bytes> {
     let message = rpc::LeaderNote {
         stays: note.wants_to_stay,
-        birth_ms: note.epoch_start_time.map_or(-1, |it| it.0),
+        birth_ms: note.epoch_start_time.map_or(-1, |time| time.0),
         ..Default::default()
     };
+
     let mut out = Vec::new();
-    match note != LeaderNote::default() && message.put(&mut out, FORMAT).is_ok() {
-        true => [(TAG, out.into())].into(),
-        false => BTreeMap::new(),
+    if note != LeaderNote::default() && message.put(&mut out, FORMAT).is_ok() {
+        [(TAG, out.into())].into()
+    } else {
+        BTreeMap::new()
     }
 }
 
@@ -135,18 +138,21 @@ fn encode(view: &LocalStatus) -> Option<Bytes> {
     Some(out.into())
 }
 
-/// `None` if the bytes are not a valid view: another product may use the same tag.
+/// Decodes a local status. Returns `None` if the bytes are invalid: another product may use the
+/// same tag.
 pub(super) fn decode(bytes: &[u8]) -> Option<LocalStatus> {
     let mut reader = Reader::new(bytes.get(..BYTES_MAX).unwrap_or(bytes));
     let message = rpc::LocalStatus::take(&mut reader, FORMAT).ok()?;
-    let (report, members) = (report::decode(&message), conflict::decode_members(&message));
-    let node = |it: rpc::ViewedNode| VoterView {
+    let report = report::decode(&message);
+    let members = conflict::decode_members(&message);
+
+    let node = |viewed: rpc::ViewedNode| VoterView {
         key: ReplicaKey {
-            id: NodeId(it.id),
-            directory: it.directory_id,
+            id: NodeId(viewed.id),
+            directory: viewed.directory_id,
         },
-        endpoint: (!it.host.is_empty()).then_some((it.host, it.port)),
-        silent_ms: (it.silent_ms >= 0).then_some(it.silent_ms),
+        endpoint: (!viewed.host.is_empty()).then_some((viewed.host, viewed.port)),
+        silent_ms: (viewed.silent_ms >= 0).then_some(viewed.silent_ms),
     };
     let note = |id, kind, sentence| {
         Some(BrokerNote {
@@ -154,12 +160,14 @@ pub(super) fn decode(bytes: &[u8]) -> Option<LocalStatus> {
             note: notes::decode(kind, sentence)?,
         })
     };
-    let (leader, holds) = (node(message.leader), message.holds.into_iter());
-    let holds = holds.filter_map(|it| note(it.id, NoteKind::Delayed, it.sentence));
-    let others = message.notes.into_iter().filter_map(|it| {
-        let kind = NoteKind::of(it.kind).filter(|it| *it != NoteKind::Delayed)?;
-        note(it.id, kind, it.sentence)
+    let leader = node(message.leader);
+    let holds = message.holds.into_iter();
+    let holds = holds.filter_map(|hold| note(hold.id, NoteKind::Delayed, hold.sentence));
+    let others = message.notes.into_iter().filter_map(|other| {
+        let kind = NoteKind::of(other.kind).filter(|kind| *kind != NoteKind::Delayed)?;
+        note(other.id, kind, other.sentence)
     });
+
     let split = message.splits.first();
     Some(LocalStatus {
         report,
@@ -167,7 +175,7 @@ pub(super) fn decode(bytes: &[u8]) -> Option<LocalStatus> {
         conflict: split.map(conflict::decode),
         epoch_start_time: split.and_then(conflict::decode_birth),
         members,
-        topics: split.and_then(|it| it.topics.try_into().ok()),
+        topics: split.and_then(|split| split.topics.try_into().ok()),
         cluster_id: message.cluster_id,
         key: node(message.node).key,
         role: RoleName::parse(&message.role),

@@ -30,7 +30,8 @@ pub(super) fn encode(note: &Note) -> String {
     }
 }
 
-/// `None` if the text lacks the data of its kind. An illness of a later release is unknown.
+/// Decodes a note. Returns `None` if the text lacks the data of its kind. An illness of a later
+/// release is decoded as unknown.
 pub(super) fn decode(kind: NoteKind, text: String) -> Option<Note> {
     Some(match kind {
         NoteKind::Setting => {

@@ -8,7 +8,7 @@ use kraftd_core::types::report::{
 };
 use kraftd_core::types::{NodeId, Offset, Timestamp};
 
-/// A view with only these fields.
+/// Creates a status message in which only the fields of `report` are set.
 pub(super) fn encode(report: NodeReport) -> rpc::LocalStatus {
     let refusals = report.refusals.into_iter().map(|it| rpc::ViewedRefusal {
         stage: it.attempt.stage as i8,
@@ -70,7 +70,8 @@ pub(super) fn encode(report: NodeReport) -> rpc::LocalStatus {
     }
 }
 
-/// A stage of a later release counts as the first one.
+/// Reads the node's report from a status message. An unknown stage, from a later release, counts as
+/// the first stage.
 pub(super) fn decode(view: &rpc::LocalStatus) -> NodeReport {
     let refusals = view.refusals.iter().cloned().map(|it| Refusal {
         controller: NodeId(view.node.id),

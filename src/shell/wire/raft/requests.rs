@@ -30,7 +30,8 @@ fn voter(id: BrokerId, directory: Uuid) -> Option<ReplicaKey> {
     })
 }
 
-/// Topics have no id below version 13, so such a request cannot name the metadata topic.
+/// Converts a Fetch request. Topics have no id below version 13, so such a request cannot name the
+/// metadata topic.
 pub(crate) fn fetch(
     request: m::FetchRequest,
     version: i16,
@@ -125,13 +126,15 @@ macro_rules! partition {
 
 pub(crate) fn vote(request: m::VoteRequest, cluster_id: &str) -> Decoded<m::VoteResponse> {
     let partition = partition!(request, cluster_id, VoteResponse)?;
-    let kind = match request
+    let asks_for_status = request
         .unknown_tagged_fields
-        .contains_key(&local_status::TAG)
-    {
-        true => raft::Request::StatusQuery,
-        false => raft::Request::Vote,
+        .contains_key(&local_status::TAG);
+    let kind = if asks_for_status {
+        raft::Request::StatusQuery
+    } else {
+        raft::Request::Vote
     };
+
     Ok(kind(raft::VoteRequest {
         cluster_id: cluster(request.cluster_id),
         voter: voter(request.voter_id, partition.voter_directory_id),
@@ -200,7 +203,8 @@ pub(crate) fn end_quorum_epoch(
     }))
 }
 
-/// Other partitions get an error each.
+/// Converts a DescribeQuorum request. Unless it names only the metadata partition, each of its
+/// partitions gets an error.
 pub(crate) fn describe_quorum(
     request: m::DescribeQuorumRequest,
 ) -> Decoded<m::DescribeQuorumResponse> {
@@ -208,18 +212,17 @@ pub(crate) fn describe_quorum(
         [topic] if topic.topic_name.as_str() == METADATA_TOPIC => &topic.partitions[..],
         _ => &[],
     };
-    if matches!(partitions, [partition] if partition.partition_index == 0) {
-        Ok(
-            match request
-                .unknown_tagged_fields
-                .contains_key(&local_status::TAG)
-            {
-                true => raft::Request::DescribeLocalStatus,
-                false => raft::Request::DescribeQuorum(raft::DescribeQuorumRequest),
-            },
-        )
+    if !matches!(partitions, [partition] if partition.partition_index == 0) {
+        return Err(unknown_quorum(request));
+    }
+
+    let asks_for_status = request
+        .unknown_tagged_fields
+        .contains_key(&local_status::TAG);
+    if asks_for_status {
+        Ok(raft::Request::DescribeLocalStatus)
     } else {
-        Err(unknown_quorum(request))
+        Ok(raft::Request::DescribeQuorum(raft::DescribeQuorumRequest))
     }
 }
 

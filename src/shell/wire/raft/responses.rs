@@ -11,7 +11,7 @@ use super::{local_status, metadata_topic, text};
 /// Since this version Fetch names the leader's endpoint. The schema allows it one version earlier,
 /// but Java does not send it there.
 const FETCH_ENDPOINTS_SINCE: i16 = 17;
-/// The same for the other raft responses.
+/// The first version in which the other raft responses name the leader's endpoint.
 const ENDPOINTS_SINCE: i16 = 1;
 
 /// The top-level code and, without an error there, the partition's code.
@@ -164,9 +164,10 @@ macro_rules! simple_response {
             let mut message = m::$message::default().with_error_code(top);
             // Older versions have no tagged fields.
             if version >= ENDPOINTS_SINCE {
-                message.unknown_tagged_fields = match response.is_replicating {
-                    true => local_status::mark(),
-                    false => local_status::to_fields(response.local_status.as_deref()),
+                message.unknown_tagged_fields = if response.is_replicating {
+                    local_status::mark()
+                } else {
+                    local_status::to_fields(response.local_status.as_deref())
                 };
             }
             let Some(code) = code else {
@@ -198,7 +199,7 @@ simple_response!(
     end_quorum_epoch_response
 );
 
-/// With an error there is no leader, only codes and the text.
+/// Builds a DescribeQuorum response. With an error it has no leader, only codes and the message.
 pub(crate) fn describe_quorum(
     response: &raft::DescribeQuorumResponse,
     version: i16,

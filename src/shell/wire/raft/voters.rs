@@ -14,7 +14,7 @@ const fn key(id: i32, directory: Uuid) -> ReplicaKey {
     }
 }
 
-/// Below version 1 the response always waits for the commit.
+/// Converts an AddRaftVoter request. Below version 1 the response always waits for the commit.
 pub(crate) fn add_request(request: rpc::AddRaftVoterRequest) -> raft::Request {
     let listeners = request.listeners.into_iter();
     raft::Request::AddVoter(raft::AddVoterRequest {

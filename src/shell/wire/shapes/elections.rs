@@ -15,7 +15,7 @@ static TOPIC: [Field; 2] = [
     ),
 ];
 
-/// Version 2.
+/// The response to ElectLeaders, in version 2.
 pub(crate) static ELECT_LEADERS_RESPONSE: Shape = Shape {
     flexible_from: 2,
     fields: &[
@@ -25,7 +25,7 @@ pub(crate) static ELECT_LEADERS_RESPONSE: Shape = Shape {
     ],
 };
 
-/// Version 0.
+/// The response to AlterPartitionReassignments, in version 0.
 pub(crate) static REASSIGN_RESPONSE: Shape = Shape {
     flexible_from: 0,
     fields: &[

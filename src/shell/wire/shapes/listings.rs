@@ -16,7 +16,7 @@ static SIZED_TOPIC: [Field; 2] = [
     ),
 ];
 
-/// DescribeLogDirs, version 4.
+/// The response to DescribeLogDirs, in version 4.
 pub(crate) static DIRECTORIES_RESPONSE: Shape = Shape {
     flexible_from: 2,
     fields: &[
@@ -45,7 +45,7 @@ static LISTED_PARTITION: [Field; 7] = [
     field("OfflineReplicas", Array(&Int32)),
 ];
 
-/// Version 12.
+/// The response to Metadata, in version 12.
 pub(crate) static METADATA_RESPONSE: Shape = Shape {
     flexible_from: 9,
     fields: &[
@@ -84,7 +84,7 @@ static MEMBER: [Field; 6] = [
     field("MemberAssignment", Bytes),
 ];
 
-/// DescribeGroups, version 6.
+/// The response to DescribeGroups, in version 6.
 pub(crate) static GROUPS_RESPONSE: Shape = Shape {
     flexible_from: 5,
     fields: &[
@@ -112,7 +112,7 @@ static LISTED_ACL: [Field; 4] = [
     field("PermissionType", Int8),
 ];
 
-/// DescribeAcls, version 3.
+/// The response to DescribeAcls, in version 3.
 pub(crate) static ACLS_RESPONSE: Shape = Shape {
     flexible_from: 2,
     fields: &[

@@ -177,7 +177,7 @@ pub(crate) static VOTE_RESPONSE: Shape = Shape {
     ],
 };
 
-/// BeginQuorumEpoch and EndQuorumEpoch.
+/// The response to BeginQuorumEpoch and to EndQuorumEpoch.
 pub(crate) static QUORUM_EPOCH_RESPONSE: Shape = Shape {
     flexible_from: 1,
     fields: &[
@@ -203,7 +203,7 @@ pub(crate) static QUORUM_EPOCH_RESPONSE: Shape = Shape {
     ],
 };
 
-/// AddRaftVoter, RemoveRaftVoter and ControllerRegistration.
+/// The response to AddRaftVoter, RemoveRaftVoter and ControllerRegistration.
 pub(crate) static ERROR_RESPONSE: Shape = Shape {
     flexible_from: 0,
     fields: &[
@@ -281,7 +281,7 @@ pub(crate) static DESCRIBE_QUORUM_RESPONSE: Shape = Shape {
     ],
 };
 
-/// Version 1.
+/// The response to DescribeCluster, in version 1.
 pub(crate) static DESCRIBE_CLUSTER_RESPONSE: Shape = Shape {
     flexible_from: 0,
     fields: &[
@@ -305,7 +305,7 @@ pub(crate) static DESCRIBE_CLUSTER_RESPONSE: Shape = Shape {
     ],
 };
 
-/// Version 4.
+/// The response to DescribeConfigs, in version 4.
 pub(crate) static DESCRIBE_CONFIGS_RESPONSE: Shape = Shape {
     flexible_from: 4,
     fields: &[
@@ -342,7 +342,7 @@ pub(crate) static DESCRIBE_CONFIGS_RESPONSE: Shape = Shape {
     ],
 };
 
-/// Version 7, of a broker.
+/// A broker's response to ListOffsets, in version 7.
 pub(crate) static LIST_OFFSETS_RESPONSE: Shape = Shape {
     flexible_from: 6,
     fields: &[
@@ -388,7 +388,8 @@ static DESCRIBED_TOPIC: [Field; 6] = [
     field("TopicAuthorizedOperations", Int32),
 ];
 
-/// DescribeTopicPartitions of a broker, with a cursor and without: a shape has no null structure.
+/// A broker's response to DescribeTopicPartitions, with a cursor and without one. It needs two
+/// shapes because a shape has no null structure.
 pub(crate) static PARTITION_PAGES: [Shape; 2] = [
     Shape {
         flexible_from: 0,
@@ -412,7 +413,7 @@ pub(crate) static PARTITION_PAGES: [Shape; 2] = [
     },
 ];
 
-/// ListPartitionReassignments.
+/// The response to ListPartitionReassignments.
 pub(crate) static REASSIGNMENTS_RESPONSE: Shape = Shape {
     flexible_from: 0,
     fields: &[

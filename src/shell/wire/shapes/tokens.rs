@@ -15,7 +15,7 @@ pub(crate) static CREATE_DELEGATION_TOKEN: Shape = Shape {
     ],
 };
 
-/// RenewDelegationToken and ExpireDelegationToken.
+/// The request of RenewDelegationToken and of ExpireDelegationToken.
 pub(crate) static CHANGE_DELEGATION_TOKEN: Shape = Shape {
     flexible_from: 2,
     fields: &[field("Hmac", Bytes), field("PeriodMs", Int64)],
