@@ -14,7 +14,8 @@ use tokio::task::{JoinError, JoinSet};
 const THREAD_NAME: &str = "kraftd-aside";
 
 thread_local! {
-    /// Set only on the threads that serve the quorum.
+    /// The runtime to which costly work is moved. It is set only on the threads that serve the
+    /// quorum.
     static ASIDE: RefCell<Option<Handle>> = const { RefCell::new(None) };
 }
 
@@ -34,7 +35,7 @@ impl Runtimes {
         Ok(Self { quorum, aside })
     }
 
-    /// Does not wait for lookups of host names.
+    /// Stops the threads, without waiting for lookups of host names.
     pub fn stop(self) {
         self.quorum.shutdown_background();
         self.aside.shutdown_background();

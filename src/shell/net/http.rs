@@ -25,16 +25,17 @@ use crate::net::{Stream, Tls, TlsConfigError};
 /// The maximum size of a response or file; Kafka's limit for key sets.
 pub(super) const BYTES_MAX: usize = 512 * 1024;
 const REDIRECTS_MAX: usize = 20;
-/// Java has no limit; gateways in front of providers add many cookies.
+/// The most headers in a response. Java has no limit, and gateways in front of providers add many
+/// cookies.
 const HEADERS_MAX: usize = 1000;
 const AGENT: &str = concat!("kraftd/", env!("CARGO_PKG_VERSION"));
 
 /// TLS and timeouts of requests.
 pub struct Client {
-    /// For `https`.
+    /// The TLS config for `https` URLs.
     pub tls: Option<Tls>,
     pub connect_timeout: Duration,
-    /// For a complete response.
+    /// The time limit for a complete response.
     pub read_timeout: Duration,
 }
 
@@ -107,6 +108,8 @@ impl Client {
         })
     }
 
+    /// Sends a request to `url` and returns the final response.
+    ///
     /// # Errors
     /// If there is no complete response.
     pub async fn send(&self, url: &HttpUrl, mut call: Call) -> Result<Answer, HttpError> {

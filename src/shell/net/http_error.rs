@@ -17,7 +17,7 @@ pub enum HttpError {
     SocksProxy { url: HttpUrl },
     #[error("{url}: more than {limit} redirects")]
     TooManyRedirects { url: HttpUrl, limit: usize },
-    /// `target` is the URL and its proxy.
+    /// A connection has failed. `target` is the URL and its proxy.
     #[error("{target}: {cause}")]
     Transport {
         target: String,
@@ -74,7 +74,8 @@ impl From<hyper::http::Error> for TransportError {
     }
 }
 
-/// hyper's own message names only the step that has failed.
+/// The message of an error with that of its source, because hyper's own message names only the step
+/// that has failed.
 fn with_source(error: &hyper::Error) -> String {
     match error.source() {
         Some(source) => format!("{error}: {source}"),

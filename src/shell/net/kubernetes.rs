@@ -21,9 +21,10 @@ use crate::config::{Scope, read_text};
 /// Where Kubernetes mounts the files of the service account.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 const HOST: &str = "KUBERNETES_SERVICE_HOST";
-/// An object has at most 1 MiB of values, in base64, and may repeat them in an annotation.
+/// The largest accepted response. An object has at most 1 MiB of values, in base64, and may repeat
+/// them in an annotation.
 const BYTES_MAX: usize = 3 << 20;
-/// For the connection, and again for the response.
+/// The time limit for connecting, and again for the response.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why a response of the API server has no data. `object` is as in "the Secret NAMESPACE/NAME".
@@ -81,7 +82,7 @@ fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|it| !it.is_empty())
 }
 
-/// There is no default: the token must reach no other server.
+/// The URL of the API server. There is no default, because the token must reach no other server.
 fn server() -> anyhow::Result<String> {
     let host = variable(HOST).with_context(|| {
         format!("{HOST} is not set, so this is not a pod and the Kubernetes API server is unknown")
@@ -122,7 +123,8 @@ fn own_namespace() -> anyhow::Result<String> {
     Ok(name)
 }
 
-/// Reads the files each time, since Kubernetes renews the token.
+/// Sends a GET with the service account's token. It reads the files each time, since Kubernetes
+/// renews the token.
 fn send(url: &str) -> anyhow::Result<Answer> {
     let token = account_file("token", Some("KUBERNETES_AUTH_SERVICEACCOUNT_TOKEN"))?;
     let ca = account_file("ca.crt", Some("KUBERNETES_CERTS_CA_FILE"))?;

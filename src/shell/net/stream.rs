@@ -12,12 +12,12 @@ use super::tls::ConnectError;
 /// A connection, after the handshake if it uses TLS.
 #[derive(Debug)]
 pub enum Stream {
-    /// Not encrypted.
+    /// A connection without TLS.
     Plain(TcpStream),
-    /// TLS, opened by the peer.
+    /// A TLS connection that the peer has opened.
     Accepted(Box<tokio_rustls::server::TlsStream<TcpStream>>),
-    /// TLS, opened by this node, with the reason if it withheld its certificate: in TLS 1.3, the
-    /// server objects only after the handshake.
+    /// A TLS connection that this node has opened, with the reason if it withheld its certificate:
+    /// in TLS 1.3, the server objects only after the handshake.
     Connected(
         Box<tokio_rustls::client::TlsStream<TcpStream>>,
         Option<String>,

@@ -8,6 +8,8 @@ use anyhow::{Context as _, anyhow, ensure};
 
 use super::BYTES_MAX;
 
+/// Reads a file of at most [`BYTES_MAX`] bytes.
+///
 /// # Errors
 /// The message is a predicate of the file, which the caller names.
 pub(super) fn read(path: &Path) -> anyhow::Result<Vec<u8>> {

@@ -122,7 +122,7 @@ pub async fn renew(tokens: &TokenSource) -> anyhow::Result<()> {
     Ok(tokens.accept(&token, wall_clock(), chance())?)
 }
 
-/// A token of the identity provider.
+/// Requests a token from the identity provider.
 pub(super) async fn fetch(request: &Request) -> anyhow::Result<String> {
     let timeouts = [request.connect_timeout, request.read_timeout];
     let timeouts = timeouts.map(|timeout| timeout.unwrap_or(TIMEOUT));

@@ -7,11 +7,14 @@ use crate::config::Scope;
 use crate::config::report::Problem;
 use crate::pki::fold;
 
+/// Checks that a reload changes the keystore and the truststore only as Kafka allows.
+///
 /// # Errors
 /// The first rule that the change from `old` to `new` violates.
 pub(super) fn check(scope: &Scope, old: &Loaded, new: &Loaded) -> Result<(), Problem> {
     const STORE: &str = "ssl.keystore.location";
-    let (before, after) = (&old.entries, &new.entries);
+    let before = &old.entries;
+    let after = &new.entries;
     if before.is_empty() != after.is_empty() {
         let rule = "must not be added or removed while kraftd is running";
         return Err(Problem::error(STORE, rule, "restart kraftd"));
@@ -24,6 +27,7 @@ pub(super) fn check(scope: &Scope, old: &Loaded, new: &Loaded) -> Result<(), Pro
             "restart kraftd",
         ));
     }
+
     let allows_subjects = scope.boolean("ssl.allow.dn.changes");
     let allows_names = scope.boolean("ssl.allow.san.changes");
     if before.len() != after.len() && !(allows_subjects && allows_names) {
@@ -31,17 +35,21 @@ pub(super) fn check(scope: &Scope, old: &Loaded, new: &Loaded) -> Result<(), Pro
         let fix = "keep the same number of keystore entries, or restart kraftd";
         return Err(Problem::error(STORE, rule, fix));
     }
+
     for (before, after) in before.iter().zip(after) {
         if !allows_subjects && fold(&before.subject) != fold(&after.subject) {
-            let (before, after) = (quote(&before.subject), quote(&after.subject));
+            let before = quote(&before.subject);
+            let after = quote(&after.subject);
             let rule = format!("has a certificate of \"{after}\" instead of \"{before}\"");
             let fix = "keep the certificate's DN, set ssl.allow.dn.changes=true, or restart kraftd";
             return Err(Problem::error(STORE, rule, fix));
         }
+
         let mut names = before.alternative.iter();
         let missing = names.find(|name| !after.alternative.contains(name));
-        if let (false, Some(missing)) = (allows_names, missing) {
-            let (subject, missing) = (quote(&after.subject), quote(missing));
+        if !allows_names && let Some(missing) = missing {
+            let subject = quote(&after.subject);
+            let missing = quote(missing);
             let rule = format!("has a certificate of \"{subject}\" without the name {missing}");
             let fix = "keep that name in subjectAltName, set ssl.allow.san.changes=true, or \
                 restart kraftd";

@@ -24,12 +24,14 @@ pub(super) fn check(
     let Some([permitted, excluded]) = &authority.extensions.constraints else {
         return Ok(());
     };
+
     let bases = || permitted.iter().chain(excluded);
     let is_ignored_by_java = is_anchor || !bases().all(GeneralName::is_valid_constraint);
     if !is_ignored_by_java && bases().any(is_empty) {
         let rejection = Rejection::from("has a name constraint that is empty".to_owned());
         return Err(rejection.at(below.len(), authority));
     }
+
     for (at, certificate) in below.iter().enumerate() {
         if at > 0 && !is_ignored_by_java && contradicts(permitted, certificate) {
             let why = "permits only names of a type that a CA above it does not (name constraints)";
@@ -38,16 +40,20 @@ pub(super) fn check(
         if at > 0 && certificate.is_self_issued() {
             continue;
         }
+
         let mut names = own_names(certificate);
-        names.extend(implied_name(certificate).filter(|_| !is_anchor));
+        if !is_anchor {
+            names.extend(implied_name(certificate));
+        }
         if let (0, Some(host)) = (at, host) {
             names.extend(host::matching(certificate, host));
         }
+
         if names.len() * (permitted.len() + excluded.len()) > COMPARISONS_MAX {
             let why = "has too many names for the name constraints of its CA";
             return Err(Rejection::from(why.to_owned()).at(at, certificate));
         }
-        if let Some(name) = names.iter().find(|it| !fits(it, permitted, excluded)) {
+        if let Some(name) = names.iter().find(|name| !fits(name, permitted, excluded)) {
             let name = quote(&name.to_string());
             let authority = quote(&authority.subject.to_string());
             let rejection = Rejection {
@@ -77,10 +83,12 @@ fn contradicts(permitted: &[GeneralName<'_>], lower: &Certificate<'_>) -> bool {
     if own.len() * permitted.len() > COMPARISONS_MAX {
         return true;
     }
-    let (mut shared, mut overlapping) = (HashSet::new(), HashSet::new());
+
+    let mut shared = HashSet::new();
+    let mut overlapping = HashSet::new();
     for upper in permitted {
         let kind = discriminant(upper);
-        for base in own.iter().filter(|it| discriminant(*it) == kind) {
+        for base in own.iter().filter(|base| discriminant(*base) == kind) {
             shared.insert(kind);
             if includes(upper, base) || includes(base, upper) {
                 overlapping.insert(kind);
@@ -111,15 +119,17 @@ fn is_empty(base: &GeneralName<'_>) -> bool {
 /// The names in subjectAltName that are valid, as Java requires of all.
 fn alternative<'a>(certificate: &'a Certificate<'_>) -> &'a [GeneralName<'a>] {
     let names = &certificate.extensions.names;
-    match names.iter().all(GeneralName::is_valid_name) {
-        true => names,
-        false => &[],
+    if names.iter().all(GeneralName::is_valid_name) {
+        names
+    } else {
+        &[]
     }
 }
 
 /// The subject and subjectAltName or, without that, the mail addresses in the subject.
 fn own_names<'a>(certificate: &'a Certificate<'_>) -> Vec<GeneralName<'a>> {
-    let (subject, mut names) = (&certificate.subject, certificate.extensions.names.clone());
+    let subject = &certificate.subject;
+    let mut names = certificate.extensions.names.clone();
     if alternative(certificate).is_empty() {
         names.extend(subject.mail_addresses().map(GeneralName::Mail));
     }
@@ -129,7 +139,8 @@ fn own_names<'a>(certificate: &'a Certificate<'_>) -> Vec<GeneralName<'a>> {
     names
 }
 
-/// As in Java, the CN is a host or an address if it looks like one and there is no other.
+/// The name for which the CN stands. As in Java, the CN is a host or an address if it looks like
+/// one and subjectAltName has no name of that type.
 fn implied_name<'a>(certificate: &'a Certificate<'_>) -> Option<GeneralName<'a>> {
     let common = certificate.subject.common_name()?;
     let name = match address(common) {
@@ -143,15 +154,25 @@ fn implied_name<'a>(certificate: &'a Certificate<'_>) -> Option<GeneralName<'a>>
         .then_some(name)
 }
 
-/// For Java, fewer than four decimal numbers are an address too: the last fills the other bytes.
+/// Parses an IP address. For Java, fewer than four decimal numbers are an address too: the last
+/// number fills the remaining bytes.
 fn address(text: &str) -> Option<IpAddr> {
     let short = || {
-        let number = |it: &str| it.parse::<u32>().ok().filter(|_| !it.starts_with('+'));
+        let number = |part: &str| {
+            if part.starts_with('+') {
+                return None;
+            }
+            part.parse::<u32>().ok()
+        };
         let mut numbers = text.split('.').map(number).collect::<Option<Vec<_>>>()?;
         let mut bytes = numbers.pop()?.to_be_bytes();
         let is_address = numbers.len() < 4 && text.len() < 16;
         for (byte, number) in bytes.iter_mut().zip(numbers) {
-            *byte = u8::try_from(number).ok().filter(|_| *byte == 0)?;
+            // The last number must not reach into the bytes of the numbers before it.
+            if *byte != 0 {
+                return None;
+            }
+            *byte = u8::try_from(number).ok()?;
         }
         is_address.then(|| bytes.into())
     };
@@ -183,7 +204,7 @@ fn fits(
     is_permitted && !is_excluded
 }
 
-/// `None` for names that cannot be compared.
+/// Whether `name` lies within the constraint `base`; `None` if they cannot be compared.
 fn contains(base: &GeneralName<'_>, name: &GeneralName<'_>) -> Option<bool> {
     use GeneralName as N;
     Some(match (base, name) {
@@ -221,8 +242,10 @@ fn contains(base: &GeneralName<'_>, name: &GeneralName<'_>) -> Option<bool> {
     })
 }
 
-/// `base` is one host or, with a leading dot, all hosts below a domain.
+/// Whether `base` covers `host`. `base` is one host or, with a leading dot, all hosts below a
+/// domain.
 fn has_host(base: &str, host: &str) -> bool {
-    let (base, host) = (base.to_ascii_lowercase(), host.to_ascii_lowercase());
+    let base = base.to_ascii_lowercase();
+    let host = host.to_ascii_lowercase();
     host == base || (base.starts_with('.') && host.ends_with(&base))
 }

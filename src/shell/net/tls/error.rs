@@ -60,7 +60,7 @@ pub enum AcceptError {
 #[error("{message}")]
 pub(in crate::net) struct ConnectError {
     pub(in crate::net) message: String,
-    /// `None` for an error of the network.
+    /// Why TLS has ended the connection; `None` for an error of the network.
     pub(in crate::net) failure: Option<TlsFailure>,
 }
 

@@ -10,19 +10,21 @@ use crate::pki::Certificate;
 
 const DAY_MS: i64 = 86_400_000;
 
-/// How soon a certificate expires, the latest first.
+/// How soon a certificate expires, from the least urgent to the most urgent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Urgency {
     #[default]
     None,
-    /// Tools renew a certificate before this, when a quarter or more of its lifetime is left.
+    /// Renewal is due. Tools renew a certificate earlier, when a quarter or more of its lifetime is
+    /// left.
     Due,
     Overdue,
     Imminent,
     Expired,
 }
 
-/// Each urgency begins that many days before the end, but not before the last nth of the lifetime.
+/// Rows of an urgency, a number of days and a divisor n. The urgency begins that many days before
+/// the expiry, but not before the last nth of the lifetime.
 const LIMITS: [(Urgency, i64, i64); 4] = [
     (Urgency::Expired, 0, 1),
     (Urgency::Imminent, 1, 20),
@@ -33,7 +35,7 @@ const LIMITS: [(Urgency, i64, i64); 4] = [
 /// The certificate of a chain that expires first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Expiry {
-    /// Of the first certificate of the chain.
+    /// The subject of the first certificate of the chain.
     pub subject: String,
     pub end: Timestamp,
     pub lifetime_ms: i64,
@@ -53,19 +55,19 @@ impl Expiry {
         }
     }
 
-    /// For the accepted chain of a peer. An intermediate certificate can end first.
+    /// Judges how long the accepted chain of a peer stays valid. An intermediate certificate can
+    /// expire first.
     pub(crate) fn judge(chain: &[CertificateDer<'_>]) -> Option<Handshake> {
-        let (parsed, now) = (
-            chain
-                .iter()
-                .filter_map(|bytes| Certificate::parse(bytes).ok()),
-            wall_clock(),
-        );
-        let all = parsed
-            .map(|one| Self::new(String::new(), one.starts, one.ends))
+        let now = wall_clock();
+        let certificates = chain
+            .iter()
+            .filter_map(|bytes| Certificate::parse(bytes).ok());
+        let expiries = certificates
+            .map(|certificate| Self::new(String::new(), certificate.starts, certificate.ends))
             .enumerate();
-        let used = all.filter(|(position, one)| *position == 0 || one.end > now);
-        let (_, first) = used.min_by_key(|(_, one)| one.end)?;
+        let used = expiries.filter(|(position, expiry)| *position == 0 || expiry.end > now);
+        let (_, first) = used.min_by_key(|(_, expiry)| expiry.end)?;
+
         Some(Handshake {
             validity: if first.is_overdue(now) {
                 Validity::Ends { at: first.end }

@@ -7,7 +7,8 @@ pub enum TlsFailure {
     ServerCertificateExpired,
     ServerCertificateNotYetValid,
     ServerCertificateForOtherHost,
-    /// It has the wrong purpose, an unsupported algorithm, or a malformed chain.
+    /// The server's certificate has the wrong purpose, an unsupported algorithm, or a malformed
+    /// chain.
     ServerCertificateInvalid,
     /// The truststore lacks the server's CA. Either side can be wrong.
     ServerNotTrusted,

@@ -11,24 +11,30 @@ use crate::pki::{Certificate, GeneralName};
 /// The hosts and addresses that a certificate is for.
 pub(super) fn names<'a>(certificate: &'a Certificate<'_>) -> Vec<GeneralName<'a>> {
     let alternative = &certificate.extensions.names;
-    let is_pattern = |it: char| it.is_ascii_alphanumeric() || "-._*".contains(it);
+    let is_pattern = |letter: char| letter.is_ascii_alphanumeric() || "-._*".contains(letter);
     let common = certificate.subject.common_name();
-    let common = common.filter(|it| !it.is_empty() && it.chars().all(is_pattern));
+    let common = common.filter(|name| !name.is_empty() && name.chars().all(is_pattern));
+
     // After an invalid name, Java compares only the CN. A host must then be in both places.
     let is_valid = alternative.iter().all(GeneralName::is_valid_name);
-    let found = alternative.iter().filter(|name| match name {
+    let usable = alternative.iter().filter(|name| match name {
         GeneralName::Host(host) => is_valid || common == Some(host),
         GeneralName::Address(_) => is_valid,
         _ => false,
     });
+
     let has_host = alternative
         .iter()
-        .any(|it| matches!(it, GeneralName::Host(_)));
-    let common = common.filter(|_| !has_host).map(GeneralName::Host);
-    common.into_iter().chain(found.cloned()).collect()
+        .any(|name| matches!(name, GeneralName::Host(_)));
+    let common = if has_host {
+        None
+    } else {
+        common.map(GeneralName::Host)
+    };
+    common.into_iter().chain(usable.cloned()).collect()
 }
 
-/// For messages.
+/// Joins names with commas, for messages.
 pub(super) fn list(names: &[GeneralName<'_>]) -> String {
     Vec::from_iter(names.iter().map(ToString::to_string)).join(", ")
 }
@@ -87,17 +93,20 @@ pub(super) fn check(certificate: &Certificate<'_>, host: &str) -> Result<(), Hos
 
 /// Whether `pattern` matches `domain` or a host below it; with a leading dot, only one below it.
 pub(super) fn reaches(pattern: &str, domain: &str) -> bool {
-    let (pattern, domain) = (pattern.to_ascii_lowercase(), domain.to_ascii_lowercase());
+    let pattern = pattern.to_ascii_lowercase();
+    let domain = domain.to_ascii_lowercase();
     let mut patterns = pattern.rsplit('.');
     domain.rsplit('.').all(|label| {
         let pattern = patterns.next();
-        pattern.is_some_and(|it| label.is_empty() || matches_label(it, label))
+        pattern.is_some_and(|pattern| label.is_empty() || matches_label(pattern, label))
     })
 }
 
-/// A `*` stands for any characters of one label. Java does not allow it in the last label.
+/// Whether `host` matches `pattern`, in which a `*` stands for any characters of one label. Java
+/// does not allow a `*` in the last label.
 fn matches(pattern: &str, host: &str) -> bool {
-    let (pattern, host) = (pattern.to_ascii_lowercase(), host.to_ascii_lowercase());
+    let pattern = pattern.to_ascii_lowercase();
+    let host = host.to_ascii_lowercase();
     if pattern
         .rsplit('.')
         .next()
@@ -105,6 +114,7 @@ fn matches(pattern: &str, host: &str) -> bool {
     {
         return false;
     }
+
     let labels = pattern.split('.').count();
     let mut pairs = pattern.split('.').zip(host.split('.'));
     labels == host.split('.').count() && pairs.all(|(pattern, label)| matches_label(pattern, label))

@@ -26,10 +26,10 @@ use crate::pki::{Certificate, Naming};
 /// The data for handshakes, built from one state of the settings and files.
 pub(super) struct Loaded {
     pub(super) server: Arc<ServerConfig>,
-    /// Without the keys, which each connection adds.
+    /// The config of outgoing connections, without the keys, which each connection adds.
     pub(super) client: ClientConfig,
     pub(super) keys: Arc<OwnKeys>,
-    /// `None` if principals come from SASL.
+    /// The mapping from certificates to principals; `None` if principals come from SASL.
     pub(super) principals: Option<Principals>,
     /// All entries of the key store.
     pub(super) entries: Vec<Entry>,
@@ -41,6 +41,8 @@ pub(super) struct Loaded {
     pub(super) keys_setting: &'static str,
 }
 
+/// Reads the TLS configs and their files. Also returns the warnings.
+///
 /// # Errors
 /// All findings, if one of them is an error.
 pub(super) fn load(scope: &Scope, usage: Usage) -> Result<(Loaded, Vec<Finding>), Vec<Finding>> {
@@ -58,11 +60,17 @@ fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {
         None => Some((OwnKeys(Vec::new()), Vec::new())),
     };
     let trust = trust(report, &settings, usage);
-    let ((keys, entries), trust, rules) = (keys?, Arc::new(trust?), rules?);
-    let own = keys.0.iter().filter_map(|it| it.certified.cert.first());
+
+    // Each part has reported its problems before the first failure ends the build.
+    let (keys, entries) = keys?;
+    let trust = Arc::new(trust?);
+    let rules = rules?;
+
+    let certificates = keys.0.iter().filter_map(|key| key.certified.cert.first());
     let at = keys_setting(settings.keys.as_ref());
-    warn_of_subjects(report, at, own, naming(&settings, usage));
+    warn_of_subjects(report, at, certificates, naming(&settings, usage));
     let keys = Arc::new(keys);
+
     let versions = &settings.versions;
     if versions.is_empty() {
         return None;
@@ -79,6 +87,7 @@ fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {
     let server = report.take(server.with_protocol_versions(versions).map_err(unusable))?;
     let client = ClientConfig::builder_with_provider(settings.provider);
     let client = report.take(client.with_protocol_versions(versions).map_err(unusable))?;
+
     let verifier = match settings.client_auth {
         ClientAuth::None => WebPkiClientVerifier::no_client_auth(),
         wanted => Arc::new(Clients {
@@ -92,6 +101,7 @@ fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {
     // A resumed session would not be checked against a changed trust store.
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 0;
+
     let mut client = client
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(Servers {
@@ -100,6 +110,7 @@ fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {
         }))
         .with_no_client_auth();
     client.resumption = Resumption::disabled();
+
     let principals = Principals::new(rules, settings.naming);
     Some(Loaded {
         server: Arc::new(server),
@@ -140,13 +151,17 @@ fn own_keys(
         ));
         return None;
     }
+
     let entries = Entry::all(&content);
     let mut keys: Vec<OwnKey> = Vec::new();
     let mut unused = Vec::new();
     for entry in content.keys {
         let alias = quote(&entry.alias);
         match OwnKey::new(entry, &settings.provider) {
-            Ok(key) => match keys.iter().find(|it| it.algorithm() == key.algorithm()) {
+            Ok(key) => match keys
+                .iter()
+                .find(|known| known.algorithm() == key.algorithm())
+            {
                 Some(first) => unused.push(format!(
                     "has the key \"{alias}\", which is not used, as \"{}\" is of the same type",
                     quote(&first.alias)
@@ -156,21 +171,25 @@ fn own_keys(
             Err(reason) => unused.push(format!("has the key \"{alias}\", which {reason}")),
         }
     }
+
     for rule in unused {
-        let problem = match keys.is_empty() {
-            true => Problem::dead,
-            false => Problem::warning,
+        let problem = if keys.is_empty() {
+            Problem::dead
+        } else {
+            Problem::warning
         };
         let fix = "keep one private key with a valid certificate in the keystore".to_owned();
         report.add(problem(at, rule, fix));
     }
+
     warn_of_dates(report, at, &keys);
     warn_of_forms(report, at, &keys, settings.checks_host);
     warn_of_readers(report, at, source);
     (!keys.is_empty()).then_some((OwnKeys(keys), entries))
 }
 
-/// Passwords protect stores weakly, and PEM keys often not at all.
+/// Warns if every user can read the file with the private key. Passwords protect keystores weakly,
+/// and PEM keys often not at all.
 fn warn_of_readers(report: &mut Report<'_>, at: &'static str, source: &Source) {
     const OTHERS_READ: u32 = 0o004;
     let mode = source.path().and_then(|path| std::fs::metadata(path).ok());
@@ -200,13 +219,15 @@ fn warn_of_forms(report: &mut Report<'_>, at: &'static str, keys: &[OwnKey], che
 
 fn warn_of_dates(report: &mut Report<'_>, at: &'static str, keys: &[OwnKey]) {
     for key in keys {
-        let (starts, ends) = (key.starts, key.ends);
+        let starts = key.starts;
+        let ends = key.ends;
         let when = match key.expiry().urgency(wall_clock()) {
             Urgency::Expired => format!("expired on {}", words::date(ends)),
             Urgency::None if starts <= UnixTime::now() => continue,
             Urgency::None => format!("is not valid before {}", words::date(starts)),
             _ => format!("expires on {}", words::date(ends)),
         };
+
         let subject = quote(&key.subject);
         let rule = format!("has the certificate of \"{subject}\", which {when}");
         report.add(Problem::warning(at, rule, "renew the certificate"));
@@ -280,13 +301,14 @@ fn warn_of_unreadable(report: &mut Report<'_>, at: &'static str, trusted: &[Cert
     }
 }
 
-/// `None` if no certificate becomes a principal.
+/// How subjects are written in principals; `None` if no certificate becomes a principal.
 fn naming(settings: &Settings, usage: Usage) -> Option<Naming> {
     let is_ssl = usage == Usage::Listener(SecurityProtocol::Ssl);
     (is_ssl && settings.client_auth != ClientAuth::None).then_some(settings.naming)
 }
 
-/// The subjects of CAs count too, because a CA tends to write those of its clients in the same way.
+/// Warns of subjects whose text depends on the JDK. The subjects of CAs count too, because a CA
+/// tends to write those of its clients in the same way.
 fn warn_of_subjects<'a>(
     report: &mut Report<'_>,
     at: &'static str,
@@ -308,7 +330,8 @@ fn warn_of_subjects<'a>(
     }
 }
 
-/// Java accepts more keys, and the peers that depend on them are unknown before they connect.
+/// Warns of trusted certificates whose keys kraftd cannot use. Java accepts more keys, and the
+/// peers that depend on them are unknown before they connect.
 fn warn_of_keys(report: &mut Report<'_>, at: &'static str, trusted: &[CertificateDer<'_>]) {
     let trusted = trusted.iter().filter_map(|it| Certificate::parse(it).ok());
     let mut unusable = trusted.filter_map(|it| {

@@ -182,8 +182,10 @@ impl Tls {
     /// If the handshake fails. The connection is closed.
     pub async fn connect(&self, tcp: TcpStream, host: &str) -> io::Result<Stream> {
         let loaded = self.shared.loaded.load_full();
-        let (mut client, offer) = (loaded.client.clone(), own::Offer::new(&loaded.keys));
+        let mut client = loaded.client.clone();
+        let offer = own::Offer::new(&loaded.keys);
         client.client_auth_cert_resolver = Arc::clone(&offer) as _;
+
         let bare = host.trim_start_matches('[').trim_end_matches(']');
         let name = ServerName::try_from(bare.to_owned())
             .map_err(|_| format!("\"{}\" is not a host name", kraftd_core::types::quote(host)))
@@ -191,6 +193,7 @@ impl Tls {
         let connector = TlsConnector::from(Arc::new(client));
         // The call itself already generates keys.
         let stream = aside::run(async move { connector.connect(name, tcp).await }).await;
+
         let withheld = offer.withheld.get().cloned();
         match stream {
             Ok(stream) => Ok(Stream::Connected(Box::new(stream), withheld)),

@@ -12,13 +12,13 @@ use webpki::{EndEntityCert, Error, KeyUsage, anchor_from_trusted_cert};
 use super::words::{Rejection, Role};
 use crate::pki::{Certificate, Name};
 
-/// Further peers cause no warning.
+/// The most peers that get a warning about an outdated certificate.
 const PEERS_MAX: usize = 100;
 
 pub(super) const RENEW: &str =
     "renew it: version 3, signed by a CA, with its hosts in subjectAltName";
 
-/// What is outdated, as the end of a sentence about the certificate.
+/// What is outdated about a certificate, as the end of a sentence about it.
 pub(super) fn reason(certificate: &Certificate<'_>, is_server: bool) -> Option<&'static str> {
     let has_names = !certificate.extensions.names.is_empty();
     match () {

@@ -113,11 +113,18 @@ impl OwnKey {
     }
 }
 
-/// For the log: subject, names and expiry date, for which a peer may reject the certificate.
+/// Shows the subject, the names and the expiry date in the log, because a peer may reject the
+/// certificate for them.
 impl fmt::Display for OwnKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (subject, ends) = (quote(&self.subject), words::date(self.ends));
-        let names = match self.certified.cert.first().map(|it| Certificate::parse(it)) {
+        let subject = quote(&self.subject);
+        let ends = words::date(self.ends);
+        let names = match self
+            .certified
+            .cert
+            .first()
+            .map(|der| Certificate::parse(der))
+        {
             Some(Ok(certificate)) => host::list(&host::names(&certificate)),
             _ => String::new(),
         };
@@ -158,13 +165,16 @@ pub(super) struct Offer {
 
 impl Offer {
     pub(super) fn new(keys: &Arc<OwnKeys>) -> Arc<Self> {
-        let (keys, withheld) = (Arc::clone(keys), OnceLock::new());
-        Arc::new(Self { keys, withheld })
+        Arc::new(Self {
+            keys: Arc::clone(keys),
+            withheld: OnceLock::new(),
+        })
     }
 }
 
 impl ResolvesClientCert for Offer {
-    /// As in Java, returns no certificate if the server names CAs and none of them signed one.
+    /// Selects the client certificate. As in Java, there is none if the server names CAs and none
+    /// of them has signed one.
     fn resolve(
         &self,
         authorities: &[&[u8]],

@@ -7,7 +7,7 @@ use super::words::{self, Cause, Rejection, Role};
 use super::{constraints, policies};
 use crate::pki::Certificate;
 
-/// Bits of keyUsage.
+/// The bits of the extension keyUsage.
 const DIGITAL_SIGNATURE: u8 = 0x80;
 const KEY_CERT_SIGN: u8 = 0x04;
 
@@ -36,7 +36,7 @@ pub(super) fn check(
     policies::check(path)
 }
 
-/// Java ignores the dates and most extensions of an anchor.
+/// Checks the trust anchor of a path. Java ignores the dates and most extensions of an anchor.
 pub(super) fn check_anchor(
     path: &[&Certificate<'_>],
     anchor: &Certificate<'_>,

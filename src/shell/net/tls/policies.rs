@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use super::words::Rejection;
 use crate::pki::{Certificate, Extensions};
 
-/// anyPolicy.
+/// The identifier of anyPolicy.
 const ANY: &str = "2.5.29.32.0";
 
 /// Why the policies of one certificate are invalid.
@@ -18,7 +18,7 @@ enum PolicyError {
     AnyPolicyMapped,
 }
 
-/// The state on the way from the anchor to the peer.
+/// The state of the policy check on the way from the anchor to the peer's certificate.
 struct State<'a> {
     /// The policies that are valid for the path so far.
     valid: HashSet<&'a str>,
@@ -84,18 +84,22 @@ impl<'a> State<'a> {
         Ok(())
     }
 
-    fn map(&mut self, all: &'a [[String; 2]], may_map: bool) -> Result<(), PolicyError> {
+    fn map(&mut self, mappings: &'a [[String; 2]], may_map: bool) -> Result<(), PolicyError> {
         let above = self.valid.clone();
-        let pairs = all.iter().map(|it| it.each_ref().map(String::as_str));
+        let pairs = mappings
+            .iter()
+            .map(|pair| pair.each_ref().map(String::as_str));
         for pair in pairs.clone() {
             if pair.contains(&ANY) {
                 return Err(PolicyError::AnyPolicyMapped);
             }
             self.valid.remove(pair[0]);
         }
-        let mapped = pairs.filter(|[from, _]| above.contains(from) || above.contains(ANY));
-        self.valid
-            .extend(mapped.filter(|_| may_map).map(|[_, to]| to));
+
+        if may_map {
+            let mapped = pairs.filter(|[from, _]| above.contains(from) || above.contains(ANY));
+            self.valid.extend(mapped.map(|[_, to]| to));
+        }
         Ok(())
     }
 }

@@ -26,7 +26,7 @@ impl Principals {
         }
     }
 
-    /// `None` if no mapping rule fits.
+    /// The principal's name for a subject; `None` if no mapping rule matches.
     pub(super) fn map(&self, subject: &Name<'_>) -> Option<String> {
         self.rules.apply(&subject.text(self.naming))
     }
@@ -57,7 +57,8 @@ pub(super) fn difference(subject: &Name<'_>, naming: Naming) -> Option<String> {
         Naming::Jdk17 => (17, 25, Naming::Jdk25),
         Naming::Jdk25 => (25, 17, Naming::Jdk17),
     };
-    let (used, other) = (subject.text(naming), subject.text(other));
+    let used = subject.text(naming);
+    let other = subject.text(other);
     (used != other).then(|| {
         format!(
             "a subject that is \"{}\" for kraftd and JDK {jdk}, but \"{}\" for JDK {other_jdk} and \

@@ -34,7 +34,7 @@ const KEYS: [&str; 10] = [
 struct Stamp([u64; 3], [i64; 2], [u32; 3]);
 
 impl Stamp {
-    /// `None` for a file that is missing or inaccessible.
+    /// Reads the stamp of a file; `None` if the file is missing or inaccessible.
     fn of(path: &str) -> Option<Self> {
         let file = std::fs::metadata(path).ok()?;
         Some(Self(
@@ -84,7 +84,8 @@ pub(super) struct Watch {
 }
 
 impl Watch {
-    /// Must be called before the first load to detect later changes.
+    /// Starts to watch the configs and files. It must be called before the first load to detect
+    /// later changes.
     pub(super) fn new(scope: &Scope, usage: Usage, self_test: Option<SelfTest>) -> Self {
         let state = State::new(scope, texts(scope));
         Self {
@@ -148,7 +149,7 @@ fn texts(scope: &Scope) -> Vec<Option<Secret>> {
     texts.collect()
 }
 
-/// The settings with their full names.
+/// Pairs each of `texts` that is set with the full name of its config.
 fn changed(scope: &Scope, texts: &[Option<Secret>]) -> Vec<(String, String)> {
     let texts = KEYS.iter().zip(texts);
     let texts = texts.filter_map(|(key, text)| Some((key, text.as_ref()?)));

@@ -8,13 +8,13 @@ use crate::config::report::Problem;
 
 const KEY: &str = "ssl.principal.mapping.rules";
 
-/// The rules in order.
+/// The rules of `ssl.principal.mapping.rules`, in order.
 #[derive(Clone, Debug)]
 pub(super) struct Rules(Vec<Rule>);
 
 #[derive(Clone, Debug)]
 enum Rule {
-    /// The unchanged subject.
+    /// The rule DEFAULT: the principal's name is the unchanged subject.
     Default,
     Replace {
         pattern: Pattern,
@@ -30,12 +30,14 @@ enum Case {
     Upper,
 }
 
-/// One rule or an empty one, and the comma after it.
+/// The pattern of one rule or an empty one, and the comma after it.
 const RULE: &str = r"(?x)^\s*(?:
     (DEFAULT) | (RULE):((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?) |
 )\s*(?:,|$)";
 
 impl Rules {
+    /// Parses the value of `ssl.principal.mapping.rules`.
+    ///
     /// # Errors
     /// A rule that Java rejects, or with which every connection fails.
     pub(super) fn parse(text: &str) -> Result<Self, Problem> {
@@ -63,16 +65,18 @@ impl Rules {
 }
 
 impl Rule {
-    /// `None` for an empty rule between two commas.
-    fn new(found: &Captures<'_>) -> Result<Option<Self>, Problem> {
-        let group = |at| found.get(at).map_or("", |it| it.as_str());
-        if found.get(1).is_some() {
+    /// Builds a rule from a match of [`RULE`]; `None` for an empty rule between two commas.
+    fn new(captures: &Captures<'_>) -> Result<Option<Self>, Problem> {
+        let group = |at| captures.get(at).map_or("", |group| group.as_str());
+        if captures.get(1).is_some() {
             return Ok(Some(Self::Default));
         }
-        if found.get(2).is_none() {
+        if captures.get(2).is_none() {
             return Ok(None);
         }
-        let (pattern, replacement) = (group(3), group(4));
+
+        let pattern = group(3);
+        let replacement = group(4);
         let compiled = Pattern::new(pattern).map_err(|reason| {
             let rule = format!("has a pattern that kraftd does not support: {reason}");
             Problem::dead(
@@ -91,6 +95,7 @@ impl Rule {
                     "refer to a group that the pattern has, or write \\$",
                 )
             })?;
+
         Ok(Some(Self::Replace {
             pattern: compiled,
             replacement,
@@ -125,14 +130,14 @@ impl Rule {
 /// Java's `replaceAll`: an empty match may directly follow another match.
 fn replace_all(pattern: &Regex, subject: &str, replacement: &Replacement) -> String {
     let mut out = String::new();
-    let (mut copied, mut from) = (0, 0);
-    while let Some(found) = (from <= subject.len())
-        .then(|| pattern.captures_at(subject, from))
-        .flatten()
+    let mut copied = 0;
+    let mut from = 0;
+    while from <= subject.len()
+        && let Some(captures) = pattern.captures_at(subject, from)
     {
-        let whole = found.get_match();
+        let whole = captures.get_match();
         out.push_str(&subject[copied..whole.start()]);
-        out.push_str(&replacement.expand(&found));
+        out.push_str(&replacement.expand(&captures));
         copied = whole.end();
         from = match subject[copied..].chars().next() {
             _ if !whole.is_empty() => copied,
@@ -140,6 +145,7 @@ fn replace_all(pattern: &Regex, subject: &str, replacement: &Replacement) -> Str
             None => copied + 1,
         };
     }
+
     out.push_str(&subject[copied..]);
     out
 }

@@ -18,9 +18,9 @@ const REPLACE: &str = "replace such certificates of all controllers, brokers and
 /// The test of the listener that other controllers connect to.
 #[derive(Clone, Debug)]
 pub struct SelfTest {
-    /// The host that they connect to, if the configuration names it.
+    /// The host to which other controllers connect, if the config names it.
     pub host: Option<String>,
-    /// Without other controllers a failure is only a note.
+    /// Whether there are other controllers. Without them a failure is only a note.
     pub has_peers: bool,
 }
 
@@ -32,17 +32,21 @@ impl SelfTest {
         if !loaded.keys.0.iter().all(is_valid) {
             return Vec::new();
         }
+
         let failed = self.run(loaded, now).into_iter().find_map(Result::err);
         Vec::from_iter(failed.map(|problem| Problem {
             // What works with Java is worth a warning on any node: kraftd's commands reject it too.
-            severity: match self.has_peers || problem.severity == Severity::Unsupported {
-                true => Severity::Warning,
-                false => Severity::Note,
+            severity: if self.has_peers || problem.severity == Severity::Unsupported {
+                Severity::Warning
+            } else {
+                Severity::Note
             },
             ..problem
         }))
     }
 
+    /// Checks that reloaded keystores and truststores are no worse than those in use.
+    ///
     /// # Errors
     /// `new` fails a check that `old` passes. A check that both fail does not apply to this
     /// cluster, or cannot get worse.
@@ -56,10 +60,16 @@ impl SelfTest {
         let Some(first) = loaded.keys.0.first() else {
             return [Ok(()), Ok(()), Ok(()), Ok(())];
         };
+
         let mut keys = loaded.keys.0.iter();
         let client = keys.find(|key| check_chain(loaded, key, Role::Client, None, now).is_ok());
-        let client = Some(client.unwrap_or(first)).filter(|_| loaded.checks_clients);
-        let host = self.host.as_deref().filter(|_| loaded.checks_host);
+        let client = loaded.checks_clients.then_some(client.unwrap_or(first));
+        let host = if loaded.checks_host {
+            self.host.as_deref()
+        } else {
+            None
+        };
+
         [
             check_chain(loaded, first, Role::Server, host, now),
             host.map_or(Ok(()), |host| check_host(loaded, first, host)),
@@ -91,15 +101,19 @@ fn check_chain(
     let Some((own, others)) = key.certified.cert.split_first() else {
         return Ok(());
     };
+
     let fix = "use a valid certificate for serverAuth and clientAuth with its whole chain, and add \
                its CA to the truststores first";
     let verdict = loaded.trust.judge(own, others, now, role, host).map(drop);
-    verdict.map_err(|rejection| match rejection.is_stricter {
-        true => Problem {
-            severity: Severity::Unsupported,
-            ..problem(loaded, key, role, &rejection.why, REPLACE)
-        },
-        false => problem(loaded, key, role, &rejection.why, fix),
+    verdict.map_err(|rejection| {
+        if rejection.is_stricter {
+            Problem {
+                severity: Severity::Unsupported,
+                ..problem(loaded, key, role, &rejection.why, REPLACE)
+            }
+        } else {
+            problem(loaded, key, role, &rejection.why, fix)
+        }
     })
 }
 

@@ -17,7 +17,7 @@ pub(super) const NAMING: &str = "kraftd.ssl.subject.names";
 /// The location of a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Source {
-    /// JKS or PKCS12.
+    /// A JKS or PKCS12 file.
     Store {
         path: PathBuf,
         password: Option<Secret>,
@@ -50,10 +50,10 @@ pub(super) enum ClientAuth {
 /// All settings, without the content of the stores.
 #[derive(Clone, Debug)]
 pub(super) struct Settings {
-    /// `None` only for clients.
+    /// The location of the keystore; `None` only for clients.
     pub(super) keys: Option<Source>,
     pub(super) key_password: Option<Secret>,
-    /// `None` for the public CAs that the system trusts.
+    /// The location of the truststore; `None` for the public CAs that the system trusts.
     pub(super) trust: Option<Source>,
     pub(super) client_auth: ClientAuth,
     pub(super) checks_host: bool,
@@ -64,7 +64,7 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// `None` if a problem makes the settings unusable.
+    /// Reads the TLS configs. Returns `None` if a problem makes them unusable.
     pub(super) fn read(report: &mut Report<'_>, usage: Usage) -> Option<Self> {
         let scope = report.scope;
         let keys = key_source(report, usage);
@@ -107,7 +107,8 @@ fn store_type(report: &Report<'_>, key: &str) -> String {
     report.scope.text(key).unwrap_or_default()
 }
 
-/// PEM must be in capitals; Java's own types may be in any case.
+/// Checks the type of a keystore or truststore. PEM must be in capitals; Java's own types may be in
+/// any case.
 fn check_type(key: &'static str, kind: &str) -> Result<(), Problem> {
     match kind {
         "PEM" => Ok(()),
@@ -134,17 +135,22 @@ fn key_source(report: &Report<'_>, usage: Usage) -> Result<Option<Source>, Probl
     const PASSWORD: &str = "ssl.keystore.password";
     const KEY: &str = "ssl.keystore.key";
     const CHAIN: &str = "ssl.keystore.certificate.chain";
+
     let scope = report.scope;
     let kind = store_type(report, TYPE);
     check_type(TYPE, &kind)?;
     let is_pem = kind == "PEM";
-    let (path, password) = (scope.text(PATH), scope.secret(PASSWORD));
-    let (key, chain) = (scope.secret(KEY), scope.secret(CHAIN));
+
+    let path = scope.text(PATH);
+    let password = scope.secret(PASSWORD);
+    let key = scope.secret(KEY);
+    let chain = scope.secret(CHAIN);
     if is_pem && password.is_some() {
         let rule = "must not be set for a PEM keystore";
         let fix = "remove it; the password of an encrypted key is ssl.key.password";
         return Err(Problem::error(PASSWORD, rule, fix));
     }
+
     match (path, key, chain) {
         (_, Some(_), _) if !is_pem => {
             let rule = "needs ssl.keystore.type=PEM";
@@ -203,16 +209,20 @@ fn trust_source(report: &Report<'_>) -> Result<Option<Source>, Problem> {
     const PATH: &str = "ssl.truststore.location";
     const PASSWORD: &str = "ssl.truststore.password";
     const CERTIFICATES: &str = "ssl.truststore.certificates";
+
     let scope = report.scope;
     let kind = store_type(report, TYPE);
     check_type(TYPE, &kind)?;
     let is_pem = kind == "PEM";
-    let (path, password) = (scope.text(PATH), scope.secret(PASSWORD));
+
+    let path = scope.text(PATH);
+    let password = scope.secret(PASSWORD);
     let certificates = scope.secret(CERTIFICATES);
     if is_pem && password.is_some() {
         let rule = "must not be set for a PEM truststore";
         return Err(Problem::error(PASSWORD, rule, "remove it"));
     }
+
     match (path, certificates) {
         (_, Some(_)) if !is_pem => {
             let rule = "needs ssl.truststore.type=PEM";
@@ -253,19 +263,21 @@ fn checks_host(report: &mut Report<'_>) -> bool {
     !algorithm.is_empty()
 }
 
-/// `ssl.enabled.protocols`. Old versions, which Java has disabled, cause a warning.
+/// The TLS versions in `ssl.enabled.protocols`. Old versions, which Java has disabled, cause a
+/// warning.
 fn versions(report: &mut Report<'_>) -> Vec<&'static SupportedProtocolVersion> {
     const KEY: &str = "ssl.enabled.protocols";
     let names = report.scope.list(KEY);
     if names.is_empty() {
         return rustls::ALL_VERSIONS.to_vec();
     }
-    let mut found = Vec::new();
+
+    let mut enabled = Vec::new();
     let mut ignored = Vec::new();
     for name in names {
         match name.as_str() {
-            "TLSv1.2" => found.push(&rustls::version::TLS12),
-            "TLSv1.3" => found.push(&rustls::version::TLS13),
+            "TLSv1.2" => enabled.push(&rustls::version::TLS12),
+            "TLSv1.3" => enabled.push(&rustls::version::TLS13),
             "SSLv2Hello" | "SSLv3" | "TLSv1" | "TLSv1.1" => ignored.push(name),
             _ => {
                 let rule = format!("has the unknown protocol \"{}\"", quote(&name));
@@ -273,24 +285,26 @@ fn versions(report: &mut Report<'_>) -> Vec<&'static SupportedProtocolVersion> {
             }
         }
     }
+
     if !ignored.is_empty() {
         let names = ignored.join(", ");
-        let (severity, rule) = match found.is_empty() {
-            true => (
+        let (severity, rule) = if enabled.is_empty() {
+            (
                 Severity::Unsupported,
                 "has only protocols that are no longer secure",
-            ),
-            false => (
+            )
+        } else {
+            (
                 Severity::Warning,
                 "has protocols that are ignored, as they are not secure",
-            ),
+            )
         };
         report.add(Problem {
             severity,
             ..Problem::dead(KEY, format!("{rule}: {names}"), "use TLSv1.2 and TLSv1.3")
         });
     }
-    found
+    enabled
 }
 
 /// The cryptography provider, with the suites of `ssl.cipher.suites` in order.
@@ -302,15 +316,17 @@ fn provider(
     let mut provider = default_provider();
     let names = report.scope.list(KEY);
     if !names.is_empty() {
-        let (mut found, mut unknown) = (Vec::new(), Vec::new());
+        let mut enabled = Vec::new();
+        let mut unknown = Vec::new();
         for name in names {
             let mut suites = provider.cipher_suites.iter();
             match suites.find(|suite| suite_name(suite) == name) {
-                Some(suite) => found.push(*suite),
+                Some(suite) => enabled.push(*suite),
                 None => unknown.push(name),
             }
         }
-        let usable = found
+
+        let usable = enabled
             .iter()
             .any(|suite| versions.contains(&suite.version()));
         let known: Vec<_> = provider.cipher_suites.iter().map(suite_name).collect();
@@ -327,12 +343,13 @@ fn provider(
             );
             report.add(Problem::warning(KEY, rule, fix));
         }
-        provider.cipher_suites = found;
+
+        provider.cipher_suites = enabled;
     }
     Some(Arc::new(provider))
 }
 
-/// The IANA name, as in Java.
+/// The IANA name of a cipher suite, which Java uses too.
 fn suite_name(suite: &SupportedCipherSuite) -> String {
     let name = format!("{:?}", suite.suite());
     name.replacen("TLS13_", "TLS_", 1)

@@ -8,7 +8,7 @@ use crate::pki::{Algorithm, Certificate, KeyType, Pss, PublicKey};
 
 const WRONG: &str = "is not signed by the CA of that name: the signature does not match";
 
-/// Names for messages.
+/// The names of algorithms by object identifier, for messages.
 const NAMES: [(&str, &str); 16] = [
     ("1.2.840.113549.1.1.4", "MD5"),
     ("1.2.840.113549.1.1.5", "SHA-1"),
@@ -68,18 +68,24 @@ fn verify(
     let unsupported = |what: Unsupported| Rejection::unsupported(&format!("is signed with {what}"));
     let key_type = key_type(key, false).map_err(unsupported)?;
     let id = signature_type(&certificate.algorithm, algorithms).map_err(unsupported)?;
-    let (message, signature) = (certificate.signed, certificate.signature);
-    let is_valid = algorithms.all.iter().any(|it| {
-        (it.public_key_alg_id(), it.signature_alg_id()) == (key_type, id)
-            && it.verify_signature(key.bytes, message, signature).is_ok()
+
+    let message = certificate.signed;
+    let signature = certificate.signature;
+    let is_valid = algorithms.all.iter().any(|algorithm| {
+        (algorithm.public_key_alg_id(), algorithm.signature_alg_id()) == (key_type, id)
+            && algorithm
+                .verify_signature(key.bytes, message, signature)
+                .is_ok()
     });
-    match is_valid && is_allowed(key, certificate.algorithm.pss.as_ref()) {
-        true => Ok(()),
-        false => Err(Rejection::of(Cause::WrongSignature, WRONG.to_owned())),
+    if is_valid && is_allowed(key, certificate.algorithm.pss.as_ref()) {
+        Ok(())
+    } else {
+        Err(Rejection::of(Cause::WrongSignature, WRONG.to_owned()))
     }
 }
 
-/// A key of the type RSASSA-PSS can name the hashes and the shortest salt of its signatures.
+/// Whether `key` allows a signature with these PSS parameters. A key of the type RSASSA-PSS can
+/// name the hashes and the shortest salt of its signatures.
 fn is_allowed(key: &PublicKey<'_>, used: Option<&Pss>) -> bool {
     let KeyType::Rsa {
         restriction: Some(own),

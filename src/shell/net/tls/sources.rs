@@ -138,11 +138,13 @@ pub(super) fn read_jvm_trust(
 ) -> Option<Result<Vec<CertificateDer<'static>>, Problem>> {
     const PROPERTY: &str = "javax.net.ssl.trustStore";
     let property = |suffix: &str| options.property(&format!("{PROPERTY}{suffix}"));
-    let (path, at) = (property("")?, TRUST_STORE.location);
+    let path = property("")?;
+    let at = TRUST_STORE.location;
     let about = |problem: Problem| {
-        let option = match problem.key == TRUST_STORE.password {
-            true => format!("-D{PROPERTY}Password"),
-            false => format!("-D{PROPERTY}={}", quote(path)),
+        let option = if problem.key == TRUST_STORE.password {
+            format!("-D{PROPERTY}Password")
+        } else {
+            format!("-D{PROPERTY}={}", quote(path))
         };
         Problem {
             key: at,
@@ -150,6 +152,7 @@ pub(super) fn read_jvm_trust(
             ..problem
         }
     };
+
     let kind = property("Type").unwrap_or("PKCS12").to_ascii_uppercase();
     if path == "NONE" || !["JKS", "PKCS12"].contains(&kind.as_str()) {
         let fix = "export the CA certificates, and set this config to that file";
@@ -164,14 +167,18 @@ pub(super) fn read_jvm_trust(
         warnings.push(about(Problem::warning(at, rule, "correct the option")));
         return None;
     }
-    let password = property("Password").filter(|it| !it.is_empty());
+
+    let password = property("Password").filter(|text| !text.is_empty());
     let source = Source::Store {
         path: path.into(),
-        password: password.map(|it| Secret(it.to_owned())),
+        password: password.map(|text| Secret(text.to_owned())),
     };
-    let certificates = read_trust(&source).and_then(|all| match all.is_empty() {
-        true => Err(Problem::dead(at, NOTHING_TRUSTED, IMPORT)),
-        false => Ok(all),
+    let certificates = read_trust(&source).and_then(|trusted| {
+        if trusted.is_empty() {
+            Err(Problem::dead(at, NOTHING_TRUSTED, IMPORT))
+        } else {
+            Ok(trusted)
+        }
     });
     Some(certificates.map_err(about))
 }

@@ -27,17 +27,17 @@ const SUBJECTS_BYTES_MAX: usize = 32_000;
 
 /// The certificates of a trust store.
 pub(super) struct Trust {
-    /// By [`Name::canonical`] of the subject.
+    /// The trusted certificates, by the [`Name::canonical`] form of their subjects.
     certificates: BTreeMap<Vec<String>, Vec<CertificateDer<'static>>>,
     subjects: Vec<DistinguishedName>,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
-    /// Accept only certificates that webpki accepts too.
+    /// Whether only certificates that webpki accepts too are accepted.
     is_strict: bool,
     warnings: outdated::Warnings,
 }
 
 impl Trust {
-    /// Skips the certificates that cannot be read.
+    /// Indexes the certificates of a truststore, and skips those that cannot be read.
     pub(super) fn new(
         trusted: &[CertificateDer<'static>],
         algorithms: WebPkiSupportedAlgorithms,
@@ -116,15 +116,18 @@ impl Trust {
         if let Some(key) = signature::unusable(&certificate.key, true) {
             return Err(Rejection::unsupported(&format!("has {key}")));
         }
-        let others_read = others.iter().map(|it| read_other(it));
+
+        let others_read = others.iter().map(|der| read_other(der));
         let chain = [Ok(certificate)].into_iter().chain(others_read);
         let chain = chain.collect::<Result<Vec<_>, _>>()?;
         let certificate = &chain[0];
+
         let mut same_name = self.named(&certificate.subject);
-        let is_known = same_name.any(|it| it.raw == certificate.raw);
-        let verdict = match is_known && certificate.is_self_issued() {
-            true => path::check(&[certificate], now, host),
-            false => Search::run(self, &chain, now, host),
+        let is_known = same_name.any(|trusted| trusted.raw == certificate.raw);
+        let verdict = if is_known && certificate.is_self_issued() {
+            path::check(&[certificate], now, host)
+        } else {
+            Search::run(self, &chain, now, host)
         };
         match verdict.and_then(|()| path::check_purpose(certificate, role)) {
             // If the store contains the peer's own certificate, Java checks nothing else, not even
@@ -132,6 +135,7 @@ impl Trust {
             Err(rejection) if is_known && !self.is_strict => return Ok(Some(rejection.why)),
             verdict => verdict?,
         }
+
         if self.is_strict {
             let trusted = self.certificates.values().flatten();
             outdated::check_strictly(trusted, own, others, now, role, self.algorithms)?;
@@ -228,19 +232,24 @@ impl<'a> Search<'a> {
 
     /// Whether a trusted certificate completes the path.
     fn is_valid(&mut self, path: &[usize]) -> bool {
-        let (trust, chain) = (self.trust, self.chain);
+        let trust = self.trust;
+        let chain = self.chain;
         let certificates: Vec<_> = path.iter().map(|at| &chain[*at]).collect();
         for anchor in trust.named(&chain[path[path.len() - 1]].issuer) {
             let verdict = signature::check(&certificates, &anchor, trust.algorithms)
                 .and_then(|()| path::check(&certificates, self.now, self.host))
                 .and_then(|()| path::check_anchor(&certificates, &anchor, self.host))
-                .and_then(|()| match self.is_ordered {
-                    true => Ok(()),
-                    false => path::check_searched(&certificates, &anchor, self.now),
+                .and_then(|()| {
+                    if self.is_ordered {
+                        Ok(())
+                    } else {
+                        path::check_searched(&certificates, &anchor, self.now)
+                    }
                 });
             let Err(new) = verdict else {
                 return true;
             };
+
             // A wrong signature says least: it may be the turn of another CA with the same name.
             let old = self.rejection.as_ref();
             if new.is_stricter || old.is_none_or(|old| old.cause == Cause::WrongSignature) {

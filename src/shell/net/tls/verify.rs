@@ -19,14 +19,14 @@ use crate::pki::Certificate;
 /// Checks the certificates of clients.
 pub(super) struct Clients {
     pub(super) trust: Arc<Trust>,
-    /// `ssl.client.auth=required`, else `requested`.
+    /// Whether `ssl.client.auth` is `required`, and not `requested`.
     pub(super) is_required: bool,
 }
 
 /// Checks the certificates of servers.
 pub(super) struct Servers {
     pub(super) trust: Arc<Trust>,
-    /// `ssl.endpoint.identification.algorithm`.
+    /// Whether `ssl.endpoint.identification.algorithm` turns on the check of the host name.
     pub(super) checks_host: bool,
 }
 
@@ -41,7 +41,8 @@ impl Trust {
     ) -> Result<(), Error> {
         let verdict = self.check(own, others, now, role, host);
         verdict.map_err(|rejection| {
-            let (peer, subject) = (words::peer(role), subject(own));
+            let peer = words::peer(role);
+            let subject = subject(own);
             let sentence = format!("the {peer}'s certificate ({subject}) {}", rejection.why);
             words::refusal_for(rejection.cause, sentence)
         })
@@ -62,15 +63,19 @@ impl Trust {
         if is_tls13 {
             return verify_tls13_signature_with_raw_key(message, &key, signed, algorithms);
         }
+
         let refused = || words::refusal("the peer does not hold its certificate's key".to_owned());
         let key = RawPublicKeyEntity::try_from(&key).map_err(|_| refused())?;
         let mut mapping = algorithms.mapping.iter();
         let fitting = mapping.find(|(scheme, _)| *scheme == signed.scheme);
-        let mut fitting = fitting.into_iter().flat_map(|(_, all)| all.iter());
+        let mut fitting = fitting
+            .into_iter()
+            .flat_map(|(_, algorithms)| algorithms.iter());
         let signature = signed.signature();
-        match fitting.any(|it| key.verify_signature(*it, message, signature).is_ok()) {
-            true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(refused()),
+        if fitting.any(|algorithm| key.verify_signature(*algorithm, message, signature).is_ok()) {
+            Ok(HandshakeSignatureValid::assertion())
+        } else {
+            Err(refused())
         }
     }
 }

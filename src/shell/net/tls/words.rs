@@ -12,9 +12,10 @@ use crate::pki::{self, Certificate};
 /// Why a certificate is rejected.
 #[derive(Debug)]
 pub(super) struct Rejection {
-    /// The end of a sentence about the certificate.
+    /// The reason, as the end of a sentence about the certificate.
     pub(super) why: String,
-    /// Java may accept it, so a cluster can work with it until kraftd joins.
+    /// Whether Java may accept the certificate, so that a cluster can work with it until kraftd
+    /// joins.
     pub(super) is_stricter: bool,
     pub(super) cause: Cause,
 }
@@ -53,7 +54,7 @@ impl Rejection {
         }
     }
 
-    /// For what Java may accept.
+    /// The rejection of a certificate that Java may accept.
     pub(super) const fn stricter(why: String) -> Self {
         Self {
             why,
@@ -62,7 +63,7 @@ impl Rejection {
         }
     }
 
-    /// For an algorithm or a key.
+    /// The rejection of a certificate with an algorithm or a key that kraftd does not support.
     pub(super) fn unsupported(why: &str) -> Self {
         Self::stricter(format!("{why}, and kraftd does not accept that"))
     }
@@ -77,7 +78,7 @@ impl Rejection {
     }
 }
 
-/// A day in UTC.
+/// Formats the date of `time` in UTC.
 pub(super) fn date(time: UnixTime) -> String {
     let seconds = i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
     jiff::Timestamp::from_second(seconds).map_or_else(
