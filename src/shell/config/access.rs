@@ -38,7 +38,8 @@ pub fn explain(path: &Path) -> String {
     )
 }
 
-/// Users of containers often have no name.
+/// Describes a user and a group by their ids, and by the user's name if there is one. Users of
+/// containers often have no name.
 fn identity(uid: u32, gid: u32) -> String {
     let users = fs::read_to_string("/etc/passwd").unwrap_or_default();
     match user_name(&users, uid) {

@@ -80,8 +80,8 @@ impl Review<'_> {
         }
     }
 
-    /// Brokers and controllers need rights on the cluster. On a listener without authentication
-    /// they are User:ANONYMOUS.
+    /// Warns if the ACLs can lock out brokers and controllers, which need permissions on the
+    /// cluster. On a listener without authentication they are User:ANONYMOUS.
     fn lockout(&mut self, users: &BTreeSet<String>) {
         if !self.has_role(Role::Controller) {
             return;
@@ -89,26 +89,30 @@ impl Review<'_> {
         let Some(first) = self.peer_listener() else {
             return;
         };
-        let own = format!(
+
+        let listener_key = format!(
             "{LISTENER_PREFIX}{}.{CLIENT_AUTH}",
             first.name.to_lowercase()
         );
-        let own = self.values.raw(&own).map(str::trim);
-        let client_auth = own.or_else(|| self.values.text(CLIENT_AUTH));
+        let listener_value = self.values.raw(&listener_key).map(str::trim);
+        let client_auth = listener_value.or_else(|| self.values.text(CLIENT_AUTH));
         let is_anonymous = match first.protocol {
             SecurityProtocol::Plaintext => true,
             SecurityProtocol::Ssl => client_auth == Some("none"),
             SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl => false,
         };
+
         let is_named = |user: &String| user.starts_with("User:") && user != ANONYMOUS;
         let is_open = allows_everyone(self.values);
-        let fate = match is_open {
-            true => &format!(
+        let fate = if is_open {
+            &format!(
                 "might have access only through {ALLOW_EVERYONE}, so the first ACL on the cluster \
                  resource can lock them out"
-            ),
-            false => "are denied unless an ACL allows them",
+            )
+        } else {
+            "are denied unless an ACL allows them"
         };
+
         if is_anonymous && !users.contains(ANONYMOUS) {
             let rule = format!(
                 "does not contain User:ANONYMOUS, the principal of brokers and controllers on the \

@@ -123,18 +123,28 @@ fn advertised(node_id: NodeId, names: &[String], facts: &Facts) -> Vec<Endpoint>
     let mut endpoints = Vec::new();
     for (index, name) in names.iter().enumerate() {
         let upper = name.to_uppercase();
-        if let Some(written) = facts.advertised.iter().find(|e| e.name == upper) {
+        if let Some(written) = facts
+            .advertised
+            .iter()
+            .find(|endpoint| endpoint.name == upper)
+        {
             endpoints.push(endpoint(written));
             continue;
         }
-        let Some(written) = facts.listeners.iter().find(|e| e.name == upper) else {
+        let Some(written) = facts
+            .listeners
+            .iter()
+            .find(|endpoint| endpoint.name == upper)
+        else {
             continue;
         };
+
         let mut endpoint = endpoint(written);
         if endpoint.host.as_deref().is_none_or(|host| host == WILDCARD) {
             endpoint.host = None;
-            let voter = facts.voters.get(&node_id).filter(|_| index == 0);
-            if let Some(voter) = voter {
+            if index == 0
+                && let Some(voter) = facts.voters.get(&node_id)
+            {
                 endpoint.host = Some(voter.host.clone());
                 endpoint.port = voter.port;
             }

@@ -133,7 +133,8 @@ impl<'a> Review<'a> {
         self.find(Severity::Unsupported, key, rule, fix);
     }
 
-    /// A controller's file need not list the brokers' listeners, but then it lists none.
+    /// Checks that the protocol map has the brokers' listener `name`. A controller's static config
+    /// need not list the brokers' listeners, but then it lists none.
     fn broker_client_listener(&mut self, name: &str) {
         let own = self.names();
         let known = &self.facts.protocols;
@@ -244,7 +245,8 @@ impl<'a> Review<'a> {
         }
     }
 
-    /// Only a warning: a proxy or a container may forward the port.
+    /// Checks that this node's entry among the voters has the port of its listener. A mismatch is
+    /// only a warning, because a proxy or a container may forward the port.
     fn own_voter_port(&mut self) {
         let own = self.values.number_of("node.id");
         let mut voters = self.facts.voters.iter();
@@ -266,7 +268,7 @@ impl<'a> Review<'a> {
         self.warn(VOTERS, &rule, fix);
     }
 
-    /// Addresses that no peer can use, and an even number of voters.
+    /// Reports voter addresses that no peer can use, and an even number of voters.
     fn other_voters(&mut self) {
         let own = self.values.number_of("node.id");
         let is_own = |id: NodeId| own == Some(i64::from(id.0));
@@ -352,7 +354,7 @@ impl<'a> Review<'a> {
         list
     }
 
-    /// The rules of the controller role.
+    /// Checks the listeners of a node with the controller role.
     fn controller_listeners(&mut self) {
         if !self.has_role(Role::Controller) || self.names().is_empty() {
             return;
@@ -377,11 +379,14 @@ impl<'a> Review<'a> {
 
     fn not_a_listener(&mut self, name: &str) {
         let upper = name.to_uppercase();
-        let case = match upper == name {
-            true => "",
-            false => ", and names are compared in upper case",
+        let case = if upper == name {
+            ""
+        } else {
+            ", and names are compared in upper case"
         };
-        let (name, upper) = (quote(name), quote(&upper));
+
+        let name = quote(name);
+        let upper = quote(&upper);
         self.error(
             CONTROLLER_NAMES,
             &format!("has {name}, which is not defined in listeners{case}"),
@@ -418,7 +423,7 @@ impl<'a> Review<'a> {
         self.facts.listeners.iter().any(|e| e.name == name)
     }
 
-    /// The rules of the broker role, for `format` and `info`.
+    /// Checks the listeners of a node with the broker role, for `format` and `info`.
     fn broker_listeners(&mut self) {
         if !self.has_role(Role::Broker) {
             return;
@@ -467,7 +472,8 @@ impl<'a> Review<'a> {
         }
     }
 
-    /// A controller never uses these configs, so only a broker's file is refused for them.
+    /// Checks the configs of the inter-broker listener. A controller never uses them, so they are
+    /// an error only for a broker.
     fn inter_broker(&mut self) {
         let severity = if self.has_role(Role::Broker) {
             Severity::Error

@@ -136,17 +136,22 @@ impl<'a> Agent<'a> {
         })
     }
 
-    /// Its address, and why the metrics may not be meant for everyone. That is searched in the
-    /// words of the file, so that the port also stays closed if the file is no valid YAML.
+    /// The exporter's address, and why its metrics may not be meant for everyone. The reason is
+    /// searched in the words of the rule file, so that the port also stays closed if the file is no
+    /// valid YAML.
     fn exporter(self) -> (Exporter, Option<String>) {
-        let (host, port, file) = (self.host, self.port, self.rule_file);
+        let host = self.host;
+        let port = self.port;
+        let file = self.rule_file;
+
         let text = properties::read_text(Path::new(file));
         let is_protected = text.as_ref().map(|text| {
-            let lines = text.lines().filter(|it| !it.trim().starts_with('#'));
-            let mut words = lines.flat_map(|it| it.split(|c: char| !c.is_alphabetic()));
-            words.any(|it| it == "httpServer")
-                && words.any(|it| matches!(it, "authentication" | "ssl"))
+            let lines = text.lines().filter(|line| !line.trim().starts_with('#'));
+            let mut words = lines.flat_map(|line| line.split(|c: char| !c.is_alphabetic()));
+            words.any(|word| word == "httpServer")
+                && words.any(|word| matches!(word, "authentication" | "ssl"))
         });
+
         let exporter = Exporter {
             origin: AGENT,
             address: format!("http://{host}:{port}"),

@@ -15,6 +15,7 @@ impl Review<'_> {
         let Some(early) = self.values.list(EARLY_START) else {
             return;
         };
+
         let names = self.names();
         // Java compares these as written with the listeners' names in capitals.
         let known = |name: &String| {
@@ -23,9 +24,10 @@ impl Review<'_> {
         };
         if let Some(stray) = early.iter().find(|name| !known(name)) {
             let upper = stray.to_uppercase();
-            let fix = match known(&upper) {
-                true => format!("write it in upper case, as {}", quote(&upper)),
-                false => "correct or remove it".to_owned(),
+            let fix = if known(&upper) {
+                format!("write it in upper case, as {}", quote(&upper))
+            } else {
+                "correct or remove it".to_owned()
             };
             let rule = format!(
                 "contains listener {}, but this is not contained in listeners or \
@@ -38,8 +40,9 @@ impl Review<'_> {
         self.late_controllers(early);
     }
 
-    /// The ACLs are loaded when there is a leader, and there is none while its peers cannot
-    /// connect. A single voter elects itself.
+    /// Reports a first controller listener that does not start early. The ACLs are loaded when
+    /// there is a leader, and there is none while its peers cannot connect. A single voter elects
+    /// itself.
     fn late_controllers(&mut self, early: &[String]) {
         let has_authorizer = self
             .values
@@ -65,12 +68,13 @@ impl Review<'_> {
         self.find(severity, EARLY_START, &rule, &fix);
     }
 
-    /// Controller listeners that other machines can reach without encryption or without an
+    /// Reports controller listeners that other machines can reach without encryption or without an
     /// authorizer.
     pub(super) fn exposure(&mut self) {
         if !self.has_role(Role::Controller) {
             return;
         }
+
         let names = self.names();
         let reachable = |endpoint: &&ParsedEndpoint| {
             names.contains(&endpoint.name) && !Config::is_loopback(endpoint.host.as_deref())
@@ -79,21 +83,25 @@ impl Review<'_> {
         let Some(first) = reachable.first().map(|endpoint| quote(&endpoint.name)) else {
             return;
         };
+
         // Kafka ships a file for one machine: no host to listen on, and localhost advertised.
         let is_as_shipped = |listener: &&ParsedEndpoint| {
             let advertised = self
                 .facts
                 .advertised
                 .iter()
-                .find(|it| it.name == listener.name);
-            let host = advertised.and_then(|it| it.host.as_deref());
+                .find(|endpoint| endpoint.name == listener.name);
+            let host = advertised.and_then(|endpoint| endpoint.host.as_deref());
             listener.host.is_none() && Config::is_loopback(host)
         };
-        let severity = match reachable.iter().all(is_as_shipped) {
-            true => Severity::Note,
-            false => Severity::Warning,
+        let severity = if reachable.iter().all(is_as_shipped) {
+            Severity::Note
+        } else {
+            Severity::Warning
         };
-        let is_plaintext = |it: &&&ParsedEndpoint| it.protocol == SecurityProtocol::Plaintext;
+
+        let is_plaintext =
+            |endpoint: &&&ParsedEndpoint| endpoint.protocol == SecurityProtocol::Plaintext;
         let plaintext = reachable.iter().find(is_plaintext);
         if let Some(name) = plaintext.map(|endpoint| quote(&endpoint.name)) {
             let rule = format!(
@@ -103,6 +111,7 @@ impl Review<'_> {
             let fix = "use SSL or SASL_SSL, or let only controllers and brokers connect";
             self.find(severity, LISTENERS, &rule, fix);
         }
+
         if self.values.text(CLASS).is_none_or(str::is_empty) {
             let rule = format!(
                 "is not set, and other machines can reach {first}: every client that this listener \

@@ -19,7 +19,7 @@ pub enum Severity {
     /// Java's controller would start with it, kraftd does not: the key asks for something that
     /// kraftd does not support, or the value makes a controller useless.
     Unsupported,
-    /// Java's controller does not start with it either.
+    /// The process does not start, and the Java controller would not start either.
     Error,
 }
 
@@ -62,7 +62,7 @@ pub(super) const RENAME: &str = "correct the name, or keep it only if a plugin r
 /// An error or a warning about a configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// What it means for the start.
+    /// What the finding means for the start of the process.
     pub severity: Severity,
     pub kind: FindingKind,
     /// The key, as written in the file (with its listener prefix) and [`quote`]d; the file's path
@@ -81,19 +81,20 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// True when the process must not start with it.
+    /// Whether this finding prevents the start of the process.
     #[must_use]
     pub fn refuses(&self) -> bool {
         self.severity > Severity::Warning
     }
 
-    /// Whether it is about an unknown key, which may be meant for one that is missing.
+    /// Whether this finding is about an unknown config, which may be meant for one that is missing.
     #[must_use]
     pub fn is_unread(&self) -> bool {
         self.kind == FindingKind::Unknown && !self.refuses()
     }
 
-    /// Whether it is about the syntax of `file`, and so may be the cause of other findings.
+    /// Whether this finding is about the syntax of `file`, and so may be the cause of other
+    /// findings.
     #[must_use]
     pub fn is_about(&self, file: &Path) -> bool {
         let Some(PropertyOrigin::File { path, .. }) = self.origin.as_deref() else {
@@ -189,12 +190,12 @@ impl std::error::Error for Finding {}
 
 /// What kraftd does with a config.
 pub(super) enum Usage {
-    /// kraftd obeys it, or the value is the default.
+    /// kraftd obeys the config, or its value is the default.
     Fine,
-    /// It is valid, and only brokers, plugins or a JVM need it.
+    /// The config is valid, and only brokers, plugins or a JVM need it.
     Unused,
     /// The severity, the rule and the fix of a finding.
     Problem(Severity, &'static str, &'static str),
-    /// The same for a name that no config has.
+    /// Like [`Self::Problem`], for a name that no config has.
     Unknown(Severity, &'static str, &'static str),
 }

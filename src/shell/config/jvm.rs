@@ -5,7 +5,7 @@ use std::env;
 use std::path::Path;
 use std::sync::LazyLock;
 
-/// Options whose value is the next word.
+/// The JVM options whose value is the next word.
 const WITH_VALUE: &str = "-cp -classpath --class-path -p --module-path --upgrade-module-path \
     --add-modules --add-opens --add-exports --add-reads --limit-modules --patch-module \
     --enable-native-access";
@@ -52,21 +52,23 @@ pub fn split(line: &[String]) -> (&[String], &[String]) {
 
 /// Splits at spaces outside of quotes.
 fn unquote(text: &str) -> Vec<String> {
-    let (mut words, mut open) = (vec![String::new()], None);
+    let mut words = vec![String::new()];
+    let mut open_quote = None;
     for letter in text.chars() {
-        match (open, letter) {
-            (None, '"' | '\'') => open = Some(letter),
-            (Some(quote), _) if quote == letter => open = None,
+        match (open_quote, letter) {
+            (None, '"' | '\'') => open_quote = Some(letter),
+            (Some(quote), _) if quote == letter => open_quote = None,
             (None, _) if letter.is_whitespace() => words.push(String::new()),
             _ => words.last_mut().expect("starts with a word").push(letter),
         }
     }
-    words.retain(|it| !it.is_empty());
+
+    words.retain(|word| !word.is_empty());
     words
 }
 
 impl Options {
-    /// Options as in `KAFKA_OPTS`.
+    /// Parses options that are written as in `KAFKA_OPTS`.
     #[must_use]
     pub fn of(text: &str) -> Self {
         Self(text.split_whitespace().map(Into::into).collect())
@@ -80,7 +82,8 @@ impl Options {
         pairs.rfind(|(it, _)| *it == name).map(|(_, value)| value)
     }
 
-    /// The same, or the value that a JVM gives a common property by itself.
+    /// Like [`Self::property`], but falls back to the value that a JVM itself gives a common
+    /// property.
     #[must_use]
     pub fn system_property(&self, name: &str) -> Option<String> {
         let own = match name {

@@ -135,7 +135,7 @@ impl Review<'_> {
         }
     }
 
-    /// Java checks these after the conversion of hours and minutes.
+    /// Checks the defaults for topics. Java checks them after the conversion of hours and minutes.
     fn topic_defaults(&mut self) {
         let values = self.values;
         if values.milliseconds(&["log.roll.ms", "log.roll.hours"]) < 1 {
@@ -156,7 +156,8 @@ impl Review<'_> {
         }
     }
 
-    /// Values that a Java broker rejects. They do no harm in a controller, and files are shared.
+    /// Warns of values that a Java broker rejects. They do no harm in a controller, but brokers and
+    /// controllers often share their static config.
     fn broker_limits(&mut self) {
         let values = self.values;
         const WAIT: &str = "replica.fetch.wait.max.ms";

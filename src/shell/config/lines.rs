@@ -11,7 +11,7 @@ use super::secret_names;
 /// One setting as it is written.
 #[derive(Clone)]
 pub struct Line {
-    /// Of its first line, from 1.
+    /// The number of the property's first line, from 1.
     pub number: usize,
     pub key: String,
     pub value: String,
@@ -98,7 +98,7 @@ pub(super) fn bytes_and_lines(path: &Path) -> Result<(Vec<u8>, Vec<Line>), FileE
     Ok((bytes, lines))
 }
 
-/// With duplicates.
+/// Reads the properties of a file, including duplicates.
 ///
 /// # Errors
 /// The file is unreadable or malformed.
@@ -119,7 +119,9 @@ pub fn read_lines(path: &Path) -> Result<Vec<Line>, FileError> {
 /// The file is unreadable or malformed.
 pub fn without_keys(path: &Path, is_dropped: impl Fn(&str) -> bool) -> Result<Vec<u8>, FileError> {
     let (bytes, lines) = bytes_and_lines(path)?;
-    let (mut kept, mut is_dropping) = (Vec::new(), false);
+
+    let mut kept = Vec::new();
+    let mut is_dropping = false;
     let is_end = |first: &u8, next: &u8| *first == b'\n' || *first == b'\r' && *next != b'\n';
     for (number, text) in (1..).zip(bytes.chunk_by(|first, next| !is_end(first, next))) {
         if let Ok(at) = lines.binary_search_by_key(&number, |line| line.number) {

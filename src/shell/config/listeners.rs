@@ -181,9 +181,10 @@ pub(crate) fn http(values: &Values) -> Option<ParsedEndpoint> {
         name: "HTTP".to_owned(),
         host: None,
         port: 0,
-        protocol: match address.starts_with("http://") {
-            true => SecurityProtocol::Plaintext,
-            false => SecurityProtocol::Ssl,
+        protocol: if address.starts_with("http://") {
+            SecurityProtocol::Plaintext
+        } else {
+            SecurityProtocol::Ssl
         },
     })
 }

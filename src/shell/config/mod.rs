@@ -75,7 +75,7 @@ use source::Source;
 /// A configuration without a refusing finding.
 #[derive(Debug)]
 pub struct Loaded {
-    /// The configuration.
+    /// The valid configuration.
     pub config: Config,
     /// Warnings in the order of the checks.
     pub warnings: Vec<Finding>,
@@ -86,9 +86,10 @@ pub struct Loaded {
 /// The result of the checks of the properties, which further checks can add to.
 #[derive(Debug)]
 pub struct Reviewed {
-    /// Invalid values have their defaults in it. `None` if the file is unreadable or a broker's.
+    /// The config, with defaults in place of invalid values. `None` if the file is unreadable or a
+    /// broker's.
     pub config: Option<Config>,
-    /// In the order of the checks.
+    /// The findings, in the order of the checks.
     pub findings: Vec<Finding>,
     origins: PropertyOrigins,
     redaction: Redaction,

@@ -48,7 +48,7 @@ pub struct Config {
     pub token_secret: Option<Secret>,
     /// The authorizer; `None` allows everything.
     pub authorizer: Option<Authorizer>,
-    /// Sockets of all listeners.
+    /// The socket configs of all listeners.
     pub sockets: Sockets,
     /// `kraftd.create.topic.policy.*`.
     pub create_topic_rules: CreateTopicRules,
@@ -95,7 +95,7 @@ pub enum Role {
     Controller,
 }
 
-/// A named address.
+/// A listener's name, with its address and security protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
     /// The listener's name, in capitals.
@@ -103,18 +103,18 @@ pub struct Endpoint {
     /// `None` where the file has none: every local address to listen on, this machine's own name
     /// to advertise. IPv6 addresses have no brackets.
     pub host: Option<String>,
-    /// With 0 the system chooses a free port; only for listeners.
+    /// The port. With 0, which only listeners may have, the system chooses a free port.
     pub port: u16,
-    /// The protocol of its connections.
+    /// The security protocol of the endpoint's connections.
     pub protocol: SecurityProtocol,
 }
 
 /// One of `listeners` with the limits that may be set per listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listener {
-    /// Its name and address.
+    /// The listener's name and address.
     pub endpoint: Endpoint,
-    /// True when `controller.listener.names` has it.
+    /// Whether `controller.listener.names` has this listener.
     pub controller: bool,
     /// `listener.name.<name>.max.connections`; the limit of [`Sockets`] applies too.
     pub connections_max: u32,
@@ -171,7 +171,7 @@ pub struct Snapshots {
     pub retention_bytes: i64,
     /// `metadata.max.retention.ms` of snapshots; negative: no limit.
     pub retention_ms: i64,
-    /// Whether the operator has set either of the two.
+    /// Whether the operator has set `metadata.max.retention.bytes` or `metadata.max.retention.ms`.
     pub is_retention_set: bool,
 }
 
@@ -184,7 +184,7 @@ pub struct Authorizer {
     pub allow_everyone_if_no_acl_found: bool,
 }
 
-/// Sockets of all listeners.
+/// The socket configs of all listeners.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sockets {
     /// `socket.request.max.bytes`, at least 1: the largest frame.
@@ -216,16 +216,20 @@ pub struct Sockets {
 impl Config {
     /// Whether the file names a controller other than this one.
     pub fn has_peers(&self) -> bool {
-        let listeners = self.listeners.iter().map(|it| &it.endpoint);
-        let own: Vec<&Endpoint> = listeners.chain(&self.advertised_listeners).collect();
+        let listeners = self.listeners.iter().map(|listener| &listener.endpoint);
+        let local_endpoints: Vec<&Endpoint> = listeners.chain(&self.advertised_listeners).collect();
         let is_own = |server: &HostPort| {
             let is_local = ["localhost", "127.0.0.1", "::1"].contains(&server.host.as_str());
-            let mut on_port = own.iter().filter(|it| it.port == server.port);
-            on_port.any(|it| is_local || it.host.as_ref() == Some(&server.host))
+            let mut on_port = local_endpoints
+                .iter()
+                .filter(|endpoint| endpoint.port == server.port);
+            on_port.any(|endpoint| is_local || endpoint.host.as_ref() == Some(&server.host))
         };
-        match self.quorum.voters.is_empty() {
-            true => !self.quorum.bootstrap_servers.iter().all(is_own),
-            false => self.quorum.voters.keys().any(|id| *id != self.node_id),
+
+        if self.quorum.voters.is_empty() {
+            !self.quorum.bootstrap_servers.iter().all(is_own)
+        } else {
+            self.quorum.voters.keys().any(|id| *id != self.node_id)
         }
     }
 

@@ -42,7 +42,7 @@ impl fmt::Display for PropertyOrigin {
 pub struct Override {
     pub key: String,
     pub value: String,
-    /// `None` if the caller does not know it.
+    /// Where the override was given; `None` if the caller does not know that.
     pub origin: Option<PropertyOrigin>,
 }
 
@@ -77,7 +77,7 @@ impl Override {
 pub struct PropertyOrigins(BTreeMap<String, PropertyOrigin>);
 
 impl PropertyOrigins {
-    /// A later origin replaces an earlier one, as its value does.
+    /// Records the origin of a property. A later origin replaces an earlier one, as its value does.
     pub(super) fn set(&mut self, key: &str, origin: Option<PropertyOrigin>) {
         match origin {
             Some(origin) => self.0.insert(quote(key), origin),

@@ -24,7 +24,7 @@ impl Entry {
     }
 }
 
-/// Texts by key.
+/// The text of each property, by name.
 pub(crate) type Pairs = BTreeMap<String, Entry>;
 
 /// Merges a file and overrides. Also returns the keys that the file sets to different values, of

@@ -139,7 +139,7 @@ fn find(resources: &BTreeSet<i8>, key: &str) -> Option<&'static keys::Key> {
         .find_map(|resource| keys::find_in(*resource, key))
 }
 
-/// The first of many keys.
+/// Lists the first [`SHOWN_MAX`] of `keys` for a message, and counts the others.
 fn some(keys: &[&String]) -> String {
     let shown: Vec<String> = keys.iter().take(SHOWN_MAX).map(|key| quote(key)).collect();
     let shown = shown.join(", ");

@@ -77,7 +77,7 @@ impl Review<'_> {
     /// Checks keys of TLS and SASL without a prefix.
     pub(super) fn plain_keys(&mut self) {
         let listeners = self.facts.listeners.iter().chain(&self.facts.http);
-        let protocols: Vec<_> = listeners.map(|it| it.protocol).collect();
+        let protocols: Vec<_> = listeners.map(|listener| listener.protocol).collect();
         for key in keys::all().filter(|key| self.values.is_set(key.name)) {
             let Some(value) = self.values.get(key.name) else {
                 continue;
@@ -85,7 +85,8 @@ impl Review<'_> {
             if !matches!(key.reader, Reader::Tls | Reader::Sasl) || is_default(key, Some(value)) {
                 continue;
             }
-            let found = if let Some(what) = missing(key, &protocols) {
+
+            let finding = if let Some(what) = missing(key, &protocols) {
                 // Without such a listener of the brokers, the operator may believe that the
                 // controller's listener is protected. But Bitnami's image adds the list of
                 // mechanisms to every file.
@@ -95,11 +96,15 @@ impl Review<'_> {
                     continue;
                 }
                 let rule = format!("has no effect: no listener uses {what}");
-                problem(Warning, rule, SHARED).filter(|_| !value.to_string().is_empty())
+                if value.to_string().is_empty() {
+                    None
+                } else {
+                    problem(Warning, rule, SHARED)
+                }
             } else if key.reach() == Reach::MechanismOnly {
-                let mut all = self.facts.listeners.iter();
-                let listener = all.find(|it| it.protocol.has_sasl());
-                let name = listener.map(|it| self.with_mechanism(it, key));
+                let mut listeners = self.facts.listeners.iter();
+                let listener = listeners.find(|listener| listener.protocol.has_sasl());
+                let name = listener.map(|listener| self.with_mechanism(listener, key));
                 let rule = "has no effect without a listener and mechanism prefix";
                 problem(
                     Warning,
@@ -109,7 +114,7 @@ impl Review<'_> {
             } else {
                 plugin(key, value)
             };
-            if let Some(problem) = found {
+            if let Some(problem) = finding {
                 self.report(key.name, &problem);
             }
         }
@@ -205,15 +210,17 @@ impl Review<'_> {
     /// The listener whose name `rest` begins with, in any case, and the text after it.
     fn listener_of<'b>(&self, rest: &'b str) -> Option<(&ParsedEndpoint, &'b str)> {
         let listeners = self.facts.listeners.iter().chain(&self.facts.http);
-        let found = listeners.filter_map(|listener| {
+        let matching = listeners.filter_map(|listener| {
             let (start, end) = rest.split_at_checked(listener.name.len())?;
-            let is_name = start.eq_ignore_ascii_case(&listener.name);
-            Some((listener, end.strip_prefix('.')?)).filter(|_| is_name)
+            if !start.eq_ignore_ascii_case(&listener.name) {
+                return None;
+            }
+            Some((listener, end.strip_prefix('.')?))
         });
-        found.min_by_key(|(_, base)| base.len())
+        matching.min_by_key(|(_, base)| base.len())
     }
 
-    /// A key that has no effect with this prefix.
+    /// The problem with a config that has no effect with this prefix.
     fn misplaced(&self, it: &Prefixed<'_>, rest: &str) -> Option<Problem> {
         let plain = it.key.name;
         let listener = it.listener.name.to_lowercase();
@@ -244,26 +251,31 @@ impl Review<'_> {
         }
     }
 
-    /// A key for something that its listener does not do, or that blocks the listener.
-    fn without_effect(&self, it: &Prefixed<'_>, value: &Value) -> Option<Problem> {
-        let ParsedEndpoint { name, protocol, .. } = it.listener;
+    /// The problem with a config for something that its listener does not do, or with a value that
+    /// blocks the listener.
+    fn without_effect(&self, prefixed: &Prefixed<'_>, value: &Value) -> Option<Problem> {
+        let ParsedEndpoint { name, protocol, .. } = prefixed.listener;
         let name = quote(name);
-        if let Some(what) = missing(it.key, &[*protocol]) {
+        if let Some(what) = missing(prefixed.key, &[*protocol]) {
+            if is_default(prefixed.key, Some(value)) {
+                return None;
+            }
             let protocol = protocol.name();
             let rule = format!("has no effect: {name} is {protocol}, without {what}");
-            return problem(Warning, rule, "remove it")
-                .filter(|_| !is_default(it.key, Some(value)));
+            return problem(Warning, rule, "remove it");
         }
-        if let Some(mechanism) = it.mechanism {
+
+        if let Some(mechanism) = prefixed.mechanism {
             let mechanism = mechanism.to_uppercase();
-            if !self.mechanisms(it.listener).contains(&mechanism) {
+            if !self.mechanisms(prefixed.listener).contains(&mechanism) {
                 let mechanism = quote(&mechanism);
                 let rule = format!("has no effect: {name} does not enable {mechanism}");
                 let fix = format!("add the mechanism to {MECHANISMS}, or remove the config");
                 return problem(Warning, rule, fix);
             }
         }
-        let (severity, rule, fix) = too_small(it.key, value)?;
+
+        let (severity, rule, fix) = too_small(prefixed.key, value)?;
         problem(severity, rule, fix)
     }
 

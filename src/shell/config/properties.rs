@@ -59,7 +59,7 @@ pub struct Malformed {
 
 impl std::error::Error for Malformed {}
 
-/// `line 3: what`.
+/// Formats the error as `line 3: what`.
 impl fmt::Display for Malformed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.line {
@@ -107,7 +107,8 @@ pub fn read_text(path: &Path) -> Result<String, ReadError> {
 /// # Errors
 /// The text has an invalid escape.
 pub fn unescape(text: &str) -> Result<String, SyntaxError> {
-    let (mut line, mut is_escaped) = ("key=".to_owned(), false);
+    let mut line = "key=".to_owned();
+    let mut is_escaped = false;
     for letter in text.replace("\r\n", "\n").chars() {
         match letter {
             '\n' if !is_escaped => line.push_str("\\n"),
@@ -116,13 +117,14 @@ pub fn unescape(text: &str) -> Result<String, SyntaxError> {
         }
         is_escaped = letter == '\\' && !is_escaped;
     }
+
     let pairs = parse(line.as_bytes(), Charset::Latin1).map_err(|malformed| malformed.what)?;
     Ok(pairs.into_iter().map(|(_, value)| value).collect())
 }
 
 /// A property with its place in the file.
 pub(super) struct Property {
-    /// The number of its first line, from 1.
+    /// The number of the property's first line, from 1.
     pub(super) line: usize,
     pub(super) key: String,
     pub(super) value: String,
@@ -138,7 +140,7 @@ pub(crate) fn parse(bytes: &[u8], charset: Charset) -> Result<Vec<(String, Strin
     ))
 }
 
-/// The same, each with its place.
+/// Like [`parse`], but returns each property with its place in the file.
 pub(super) fn parse_lines(bytes: &[u8], charset: Charset) -> Result<Vec<Property>, Malformed> {
     let bytes = unmarked(bytes).map_err(|what| Malformed { line: None, what })?;
     let text = match charset {

@@ -14,7 +14,7 @@ use super::providers::{Environment, PROVIDERS, resolve};
 
 /// A message shows no part of a value that has this many characters.
 const PART: usize = 12;
-/// A shorter value is no secret, and would match by chance.
+/// The shortest value that is masked. A shorter one is no secret, and would match by chance.
 const SHORTEST: usize = 4;
 
 /// The keys with replaced variables, and those that configure the providers.
@@ -84,7 +84,7 @@ impl Provided {
         }
     }
 
-    /// The same for a message that starts with a key.
+    /// Like [`Self::hide`], for a message that starts with the name of a config.
     #[must_use]
     pub fn hide_in(&self, message: &str) -> String {
         let names =
@@ -96,20 +96,24 @@ impl Provided {
 
 /// Replaces the parts of `message` that come from the variables of `entry`.
 fn mask(message: &str, entry: &Entry) -> String {
-    let letters = |text: &str| Vec::from_iter(text.chars().map(|it| it.to_ascii_lowercase()));
+    let letters =
+        |text: &str| Vec::from_iter(text.chars().map(|letter| letter.to_ascii_lowercase()));
     let value = letters(&OneLine(entry.text.trim()).to_string());
     let length = PART.min(value.len()).max(SHORTEST);
-    let (written, shown) = (letters(&entry.written), letters(message));
+    let written = letters(&entry.written);
+    let shown = letters(message);
     let known: BTreeSet<_> = written.windows(length).collect();
     let secret: BTreeSet<_> = value
         .windows(length)
-        .filter(|it| !known.contains(it))
+        .filter(|window| !known.contains(window))
         .collect();
-    let (mut text, mut hidden_until) = (String::new(), None);
+
+    let mut text = String::new();
+    let mut hidden_until = None;
     for (at, letter) in message.chars().enumerate() {
         if shown
             .get(at..at + length)
-            .is_some_and(|it| secret.contains(it))
+            .is_some_and(|window| secret.contains(window))
         {
             if hidden_until < Some(at) {
                 text.push_str("[hidden]");

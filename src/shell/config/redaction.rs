@@ -16,7 +16,7 @@ use super::finding::{Finding, FindingKind, HIDDEN};
 use super::lines::Line;
 use super::secret_names;
 
-/// A shorter word would match by chance, as the id of a node does.
+/// The shortest word that is hidden. A shorter one would match by chance, as the id of a node does.
 const WORD_CHARS_MIN: usize = 3;
 
 /// A word, and the dots with which [`quote`] marks a cut.
@@ -41,7 +41,7 @@ pub struct Redaction {
 struct JoinedValue {
     /// The words from the continued lines, in lower case.
     words: BTreeSet<String>,
-    /// Whether it looks like a list that was wrapped on purpose.
+    /// Whether the value looks like a list that was wrapped on purpose.
     is_wrapped_list: bool,
 }
 
@@ -74,7 +74,7 @@ impl Redaction {
         }
     }
 
-    /// The value in the file no longer counts.
+    /// Forgets the value of `name` in the file, which no longer counts.
     pub(super) fn forget_value(&mut self, name: &str) {
         self.values.remove(&quote(name));
     }
@@ -138,7 +138,7 @@ impl Redaction {
 }
 
 impl JoinedValue {
-    /// The second line of `value` begins at `joined_at`.
+    /// Collects the words to hide in `value`, whose second line begins at `joined_at`.
     fn new(value: &str, joined_at: usize) -> Self {
         let (first_line, continued) = value.split_at_checked(joined_at).unwrap_or(("", value));
         let first_line = first_line.trim_end();

@@ -22,7 +22,7 @@ pub(crate) struct Problem {
 }
 
 impl Problem {
-    /// Java rejects it at startup.
+    /// A problem that Java rejects at startup too.
     pub(crate) fn error(
         key: &'static str,
         rule: impl Into<String>,
@@ -36,7 +36,7 @@ impl Problem {
         }
     }
 
-    /// Java starts with it, but every connection fails.
+    /// A problem with which Java starts, but then fails every connection.
     pub(crate) fn dead(key: &'static str, rule: impl Into<String>, fix: impl Into<String>) -> Self {
         Self {
             severity: Severity::Unsupported,

@@ -19,9 +19,9 @@ pub(crate) const INTER_BROKER_PROTOCOL: &str = "security.inter.broker.protocol";
 /// Why a configuration is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// To run the controller.
+    /// The config is read to run the controller.
     Start,
-    /// To format or inspect directories. Files of brokers are valid here, so
+    /// The config is read to format or inspect directories. Files of brokers are valid here, so
     /// [`Severity::Unsupported`] becomes a warning.
     Storage,
 }

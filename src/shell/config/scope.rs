@@ -12,7 +12,8 @@ use super::model::{Config, Secret};
 pub(super) const CONTROLLER_MECHANISM: &str = "sasl.mechanism.controller.protocol";
 pub(super) const CLIENT_MECHANISM: &str = "sasl.mechanism";
 
-/// A node sets these configs for each mechanism. A client has one mechanism, and needs no prefix.
+/// The configs that a node sets for each SASL mechanism. A client has one mechanism, and needs no
+/// prefix.
 const OF_MECHANISM: [&str; 3] = [
     jaas::KEY,
     "sasl.login.callback.handler.class",
@@ -54,7 +55,7 @@ pub struct Scope {
     client: Option<ClientRole>,
 }
 
-/// Java ignores spaces around every value, also around a password.
+/// Trims a value. Java ignores spaces around every value, also around a password.
 fn trimmed(text: &str) -> Secret {
     Secret(keys::trim(text).to_owned())
 }
@@ -89,7 +90,7 @@ impl Scope {
         }
     }
 
-    /// The same for a client of the listener.
+    /// This scope, as a client of the listener sees it.
     pub(super) fn for_client(self, role: ClientRole) -> Self {
         Self {
             client: Some(role),
@@ -109,7 +110,7 @@ impl Scope {
         self.client.map_or(PeerKind::Controllers, |role| role.peers)
     }
 
-    /// The same with this section of a JAAS file.
+    /// This scope with the given section of a JAAS file.
     #[cfg(test)]
     pub(crate) fn with_jaas(self, jaas: Option<Section>) -> Self {
         Self { jaas, ..self }
@@ -121,7 +122,7 @@ impl Scope {
         self.jaas.as_ref()
     }
 
-    /// The same for one SASL mechanism of this listener.
+    /// The scope of one SASL mechanism of this listener.
     #[must_use]
     pub fn for_mechanism(&self, mechanism: &str) -> Self {
         let mut scope = self.clone();
@@ -130,7 +131,7 @@ impl Scope {
         scope
     }
 
-    /// The same without prefixes, for keys that no listener can have for itself.
+    /// This scope without prefixes, for configs that no listener can have for itself.
     #[must_use]
     pub fn global(&self) -> Self {
         Self {
@@ -139,7 +140,8 @@ impl Scope {
         }
     }
 
-    /// The same with `changes` (whole keys, as in a BROKER resource) over the file.
+    /// This scope with `changes` applied over the static config. They have full names, as in a
+    /// BROKER resource.
     #[must_use]
     pub fn with(&self, changes: impl IntoIterator<Item = (String, String)>) -> Self {
         let mut scope = self.clone();
@@ -256,7 +258,8 @@ impl Scope {
         self.own_names(key).chain(wider)
     }
 
-    /// An invalid value counts as not set: the checks of the file have rejected it.
+    /// The parsed value of a config. An invalid value counts as not set: the checks of the file
+    /// have rejected it.
     fn value(&self, name: &str) -> Option<Value> {
         let text = self.set(name).map(|it| it.0.as_str());
         match keys::find(name) {

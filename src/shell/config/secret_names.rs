@@ -47,8 +47,8 @@ pub(super) fn is_public(name: &str, value: &str, previous: Option<(&str, &str)>)
     (is_dotted(name) && has_value && !is_expected_secret) || is_misspelt(name)
 }
 
-/// The same for the argument of `--override`. Nothing wraps it, and it has no line number by which
-/// a user could find it, so only a missing `=` hides its name.
+/// Like [`is_public`], for the argument of `--override`. Nothing wraps it, and it has no line
+/// number by which a user could find it, so only a missing `=` hides its name.
 pub(super) fn is_public_override(name: &str, value: &str) -> bool {
     is_public(name, value, None) || (!value.is_empty() && !continues_secret_name(name))
 }
@@ -101,7 +101,7 @@ pub(super) fn continues_secret_name(name: &str) -> bool {
         || SECRET_WORDS.iter().any(|word| continues(last_word, word))
 }
 
-/// Whether it has the form of a config name: words in lower case, with dots between them.
+/// Whether `name` has the form of a config name: words in lower case, with dots between them.
 fn is_dotted(name: &str) -> bool {
     let is_word = |word: &str| {
         let is_valid = |letter| matches!(letter, 'a'..='z' | '0'..='9' | '-' | '_');
@@ -110,7 +110,7 @@ fn is_dotted(name: &str) -> bool {
     name.contains('.') && name.split('.').all(is_word)
 }
 
-/// Whether it is within a few edits of a known name, with or without the prefix of a listener.
+/// Whether `name` is within a few edits of a known name, with or without the prefix of a listener.
 fn is_misspelt(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let Some(rest) = name.strip_prefix(LISTENER_PREFIX) else {

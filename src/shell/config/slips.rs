@@ -21,7 +21,7 @@ static VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
         .expect("a constant pattern that the tests compile")
 });
 
-/// Rule and fix.
+/// The rule and the fix of a finding about a typing mistake.
 type Slip = (String, &'static str);
 
 /// Whether the values are paths of files or directories.
@@ -35,7 +35,7 @@ fn is_quoted(text: &str) -> bool {
         .is_some_and(|rest| rest.ends_with(QUOTES))
 }
 
-/// Blanks that Java does not trim, and characters without width.
+/// Whether `letter` is a blank that Java does not trim, or a character without width.
 fn is_invisible(letter: char) -> bool {
     (letter.is_whitespace() && !letter.is_ascii())
         || matches!(
@@ -97,7 +97,8 @@ fn find_in_value(key: &Key, raw: &str) -> Option<Slip> {
 }
 
 impl Review<'_> {
-    /// Runs after the other checks, to explain their errors.
+    /// Reports typing mistakes in names and values. It runs after the other checks, to explain
+    /// their errors.
     pub(super) fn slips(&mut self) {
         for (name, text) in self.values.texts() {
             let shown = as_in_editor(name);

@@ -28,6 +28,8 @@ pub(super) struct Source {
 }
 
 impl Source {
+    /// Reads the properties of the file, if there is one, and applies the overrides.
+    ///
     /// # Errors
     /// The file is unreadable or malformed.
     pub(super) fn read(path: Option<&Path>, overrides: &[Override]) -> Result<Self, Finding> {
@@ -45,7 +47,7 @@ impl Source {
         Self::of_lines(lines.collect(), overrides)
     }
 
-    /// The same for properties that were read from files.
+    /// Like [`Self::of_pairs`], for properties that were read from files.
     pub(super) fn of_lines(lines: Vec<Line>, overrides: &[String]) -> Self {
         let mut source = Self::default();
         source.merge(lines, &Override::parse(overrides, None));

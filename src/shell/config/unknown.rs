@@ -65,7 +65,7 @@ pub(super) fn is_removed(name: &str) -> bool {
         .any(|removed| removed == name)
 }
 
-/// What a name means that is not a key.
+/// What kraftd does with a property whose name is not in the table of configs.
 pub(super) fn usage(name: &str) -> Usage {
     // The operator chooses a part of the names for config providers and for ranges of policies.
     if name.starts_with("config.providers.")

@@ -11,7 +11,7 @@ use indexmap::IndexMap;
 use yaml_rust2::parser::{Event, Parser};
 use yaml_rust2::scanner::{ScanError, TScalarStyle};
 
-/// Real files have less than ten levels.
+/// The deepest nesting that is accepted. Real files have less than ten levels.
 const DEPTH_MAX: usize = 64;
 /// The estimated memory of a document with its aliases expanded, and that of an empty node.
 const BYTES_MAX: usize = 16 << 20;
@@ -102,7 +102,9 @@ impl Node {
             Self::List(items) => Vec::from_iter(items.iter().map(|item| ("", item))),
             Self::Map(_) => Vec::from_iter(self.entries()),
         };
-        let (mut bytes, mut levels) = (NODE_BYTES, 0);
+
+        let mut bytes = NODE_BYTES;
+        let mut levels = 0;
         for (key, child) in children {
             let (child_bytes, child_levels) = child.measure();
             bytes += key.len() + child_bytes;
@@ -114,7 +116,7 @@ impl Node {
 
 /// A list or map whose end is still to come.
 struct Open {
-    /// Keys and values alternate in a map.
+    /// The nodes read so far. In a map, keys and values alternate.
     children: Vec<Node>,
     anchor: usize,
 }
@@ -187,7 +189,8 @@ pub fn parse(text: &str) -> Result<Node, Error> {
     }
 }
 
-/// A tab looks like the spaces that it replaces, and the parser does not always name it.
+/// Converts an error of the parser, and blames a tab if its line has one. A tab looks like the
+/// spaces that it replaces, and the parser does not always name it.
 fn syntax_error(text: &str, error: ScanError) -> Error {
     let number = error.marker().line();
     match text.lines().nth(number.saturating_sub(1)) {

@@ -18,14 +18,16 @@ use crate::config::{listeners, voters};
 /// Addresses that replace those in the client config.
 #[derive(Clone, Debug)]
 pub struct BootstrapAddresses<'a> {
-    /// `HOST:PORT,HOST:PORT`
+    /// The addresses, as `HOST:PORT,HOST:PORT`.
     pub text: &'a str,
     pub peers: PeerKind,
-    /// `None` for addresses that come from the file itself, or from a broker.
+    /// Where the addresses were given; `None` if they come from the file itself, or from a broker.
     pub origin: Option<PropertyOrigin>,
 }
 
 impl BootstrapAddresses<'_> {
+    /// Parses the addresses.
+    ///
     /// # Errors
     /// An entry is no address.
     pub fn parse(&self) -> Result<Vec<HostPort>, Finding> {

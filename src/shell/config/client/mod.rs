@@ -48,9 +48,10 @@ pub struct ClientOptions<'a> {
     /// The arguments of `--override`.
     pub overrides: &'a [String],
     pub servers: Option<BootstrapAddresses<'a>>,
-    /// It connects to no controller, so it needs no address and no credentials.
+    /// Whether the client connects to no controller, so that it needs no address and no
+    /// credentials.
     pub is_offline: bool,
-    /// It waits for a broker that names the controllers.
+    /// Whether the client may wait for a broker that names the controllers.
     pub may_wait: bool,
     /// The value of `--http`.
     pub http: Option<&'a str>,
@@ -138,7 +139,7 @@ impl Resolved {
         })
     }
 
-    /// `--http` wins over the file, and the file over the default.
+    /// Selects the HTTP listener: `--http` wins over the file, and the file over the default.
     fn choose_http(&mut self, options: &ClientOptions<'_>, is_of_other_node: bool) {
         let of_file = self.pairs.remove(HTTP_KEY);
         let Some(default) = options.default_http else {
@@ -237,7 +238,8 @@ impl ClientConfig {
         Some((protocol, pairs.contains_key(ROLES)))
     }
 
-    /// `listener` selects the properties with a prefix. Log lines about certificates show it.
+    /// Builds the config. `listener` selects the properties with a prefix, and log lines about
+    /// certificates show it.
     fn build(
         Resolved {
             pairs,
@@ -255,7 +257,9 @@ impl ClientConfig {
 
         let protocol = take(connection::protocol(&pairs), &mut refusals);
         let servers = take(servers, &mut refusals).unwrap_or_default();
-        let (mut request_timeout, mut api_timeout, mut ignored) = (None, None, Vec::new());
+        let mut request_timeout = None;
+        let mut api_timeout = None;
+        let mut ignored = Vec::new();
         if !is_of_node {
             let mut timeout = |key| take(connection::timeout(&pairs, key), &mut refusals).flatten();
             api_timeout = timeout(API_TIMEOUT);
@@ -354,7 +358,8 @@ fn prefix_of(listener: &str) -> String {
     format!("listener.name.{}.", listener.to_lowercase())
 }
 
-/// An observer's directory records an address even if the process connects to no controller.
+/// A placeholder address. An observer's directory records an address even if the process connects
+/// to no controller.
 fn unused_servers() -> Vec<HostPort> {
     let host = "localhost".to_owned();
     vec![HostPort { host, port: 9093 }]

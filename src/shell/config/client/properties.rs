@@ -13,7 +13,8 @@ pub(super) const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
 pub(super) const QUORUM_SERVERS: &str = "controller.quorum.bootstrap.servers";
 pub(super) const VOTERS: &str = "controller.quorum.voters";
 pub(super) const PROTOCOL: &str = "security.protocol";
-/// In a node's file, this is the timeout of the node's own clients, and does not apply.
+/// The timeout of each request. In a node's static config it is meant for the node's own clients,
+/// and does not apply.
 pub(super) const REQUEST_TIMEOUT: &str = "request.timeout.ms";
 /// How long a client waits for a token or a leader.
 pub const API_TIMEOUT: &str = "default.api.timeout.ms";

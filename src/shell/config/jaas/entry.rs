@@ -5,7 +5,7 @@ use std::fmt;
 
 use super::tokens::{Token, Tokens};
 
-/// The key of an entry.
+/// The config that holds a JAAS entry.
 pub const KEY: &str = "sasl.jaas.config";
 const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
 
@@ -14,7 +14,7 @@ const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
 pub struct Entry {
     /// The class of the login module.
     pub module: String,
-    /// Its options; passwords are among them.
+    /// The options of the login module. Passwords are among them.
     pub options: BTreeMap<String, String>,
 }
 

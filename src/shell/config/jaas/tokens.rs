@@ -23,9 +23,9 @@ impl Token {
 /// `StreamTokenizer` with its default syntax, both kinds of comments, and `-`, `_`, `$` in words.
 pub(super) struct Tokens {
     text: Vec<char>,
-    /// The number of characters that are read.
+    /// The number of characters that have been read.
     pub(super) at: usize,
-    /// In a file, `*` is a part of words too.
+    /// Whether the text is a JAAS file, in which `*` is a part of words too.
     is_file: bool,
 }
 

@@ -179,7 +179,7 @@ impl Translator {
         Ok(())
     }
 
-    /// Flags end with their group.
+    /// Translates a group. The flags that are set in it end with it.
     fn add_group(&mut self, group: &Group) -> Result<(), SyntaxError> {
         let outer = self.modes;
         match &group.kind {
@@ -233,15 +233,18 @@ impl Translator {
         Ok(())
     }
 
-    /// A range for a class. In Java, `(?i)` applies only to ASCII letters.
+    /// Adds a range to a character class. In Java, `(?i)` applies only to ASCII letters.
     fn add_range(&mut self, start: char, end: char) {
         let mut add = |start: char, end: char| {
-            let (start, end) = (u32::from(start), u32::from(end));
+            let start = u32::from(start);
+            let end = u32::from(end);
             let _ = write!(self.text, r"\x{{{start:x}}}-\x{{{end:x}}}");
         };
         add(start, end);
+
         if self.modes.ignores_case {
-            let (upper, lower) = (start.max('A')..=end.min('Z'), start.max('a')..=end.min('z'));
+            let upper = start.max('A')..=end.min('Z');
+            let lower = start.max('a')..=end.min('z');
             if !upper.is_empty() {
                 add(
                     upper.start().to_ascii_lowercase(),
@@ -257,7 +260,8 @@ impl Translator {
         }
     }
 
-    /// The names of ASCII classes in Java. `regex` is compiled without tables for others.
+    /// Translates the name of one of Java's ASCII classes. `regex` is compiled without tables for
+    /// others.
     fn add_named(&mut self, class: &ClassUnicode) -> Result<(), SyntaxError> {
         let name = match &class.kind {
             ClassUnicodeKind::Named(name) => name.as_str(),
@@ -277,7 +281,8 @@ impl Translator {
     }
 }
 
-/// These are classes of ASCII in Java, of Unicode in `regex`.
+/// Spells out `\d`, `\s`, `\w` or a negation of one. These are classes of ASCII in Java, but of
+/// Unicode in `regex`.
 fn perl(class: &ClassPerl) -> &'static str {
     match (&class.kind, class.negated) {
         (ClassPerlKind::Digit, false) => "[0-9]",

@@ -13,15 +13,15 @@ enum Part {
 }
 
 impl Replacement {
-    /// `$1` and `${name}` are groups, and `\` escapes the next character. `None` for any other
-    /// `$`, with which each replacement fails in Java.
+    /// Parses a replacement, in which `$1` and `${name}` are groups, and `\` escapes the next
+    /// character. Returns `None` for any other `$`, with which each replacement fails in Java.
     #[must_use]
     pub fn parse(replacement: &str, pattern: &Regex) -> Option<Self> {
         Self::read(replacement, pattern, false)
     }
 
-    /// As in Kafka's principal mapping rules: if the pattern has a group, one number that is too
-    /// large stays as text.
+    /// Parses a replacement as in Kafka's principal mapping rules: if the pattern has a group, one
+    /// number that is too large stays as text.
     pub(crate) fn of_principal(replacement: &str, pattern: &Regex) -> Option<Self> {
         Self::read(replacement, pattern, true)
     }

@@ -24,7 +24,7 @@ pub(super) struct Logger {
 
 #[derive(Default)]
 pub(super) struct Appender {
-    /// Its class or plugin name, such as `RollingFile`.
+    /// The appender's class or plugin name, such as `RollingFile`.
     pub(super) kind: String,
     pub(super) file: Option<String>,
     /// The appenders to which an asynchronous one passes its events.

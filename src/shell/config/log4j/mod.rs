@@ -26,7 +26,7 @@ pub const PROPERTIES: [&str; 3] = [
 /// not show that the operator wants files.
 pub const LOG_DIR: &str = "kafka.logs.dir";
 
-/// Properties can refer to each other, also in a circle.
+/// The most expansions in one text. Properties can refer to each other, also in a circle.
 const EXPANSIONS_MAX: usize = 32;
 const EXPANDED_BYTES_MAX: usize = 8_192;
 

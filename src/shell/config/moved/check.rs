@@ -19,6 +19,8 @@ pub enum Checked {
     Other(Vec<Finding>),
 }
 
+/// Checks the new static config of a node, as far as this machine can.
+///
 /// # Errors
 /// The findings that prevent a start on any machine.
 pub fn check(derived: &Derived<'_>) -> Result<Checked, Vec<Finding>> {
@@ -28,10 +30,12 @@ pub fn check(derived: &Derived<'_>) -> Result<Checked, Vec<Finding>> {
         let loaded = review_source(purpose, source, Environment::of_process()).finish();
         loaded.map_err(|findings| Vec::from_iter(findings.into_iter().filter(Finding::refuses)))
     };
-    let (purpose, known) = match file.is_broker() {
+
+    let (purpose, known) = if file.is_broker() {
         // The broker runs with its present file, whatever the rules of another release say.
-        true => (Purpose::Storage, load(Purpose::Storage, derived.base).err()),
-        false => (Purpose::Start, None),
+        (Purpose::Storage, load(Purpose::Storage, derived.base).err())
+    } else {
+        (Purpose::Start, None)
     };
     let mut findings = match load(purpose, file) {
         Ok(_) if file.is_broker() => return Ok(Checked::Other(missing_files(derived))),
@@ -45,6 +49,7 @@ pub fn check(derived: &Derived<'_>) -> Result<Checked, Vec<Finding>> {
         }
         Err(findings) => findings,
     };
+
     findings.retain(|finding| !known.iter().flatten().any(|old| old.key == finding.key));
     let (unresolved, errors): (Vec<_>, Vec<_>) = findings.into_iter().partition(|finding| {
         let has_reference = file
@@ -52,10 +57,12 @@ pub fn check(derived: &Derived<'_>) -> Result<Checked, Vec<Finding>> {
             .is_some_and(|text| text.contains("${"));
         has_reference || finding.key.ends_with(".param.allowed.paths")
     });
-    match (errors.is_empty(), file.is_broker()) {
-        (false, _) => Err(errors),
-        (true, true) => Ok(Checked::Other(missing_files(derived))),
-        (true, false) => Ok(Checked::Other(unresolved)),
+    if !errors.is_empty() {
+        Err(errors)
+    } else if file.is_broker() {
+        Ok(Checked::Other(missing_files(derived)))
+    } else {
+        Ok(Checked::Other(unresolved))
     }
 }
 
@@ -82,7 +89,7 @@ fn missing_files(derived: &Derived<'_>) -> Vec<Finding> {
     findings
 }
 
-/// Two nodes on one machine must share no directory and no port.
+/// Checks that no two nodes on one machine share a directory or a port.
 ///
 /// # Errors
 /// The first two that do.
@@ -116,7 +123,8 @@ pub fn check_apart(all: &[Derived<'_>]) -> Result<(), MoveError> {
     Ok(())
 }
 
-/// Nested ones count, too: a broker does not start with a foreign folder in its log directory.
+/// A directory that both nodes use. Nested directories count too: a broker does not start with a
+/// foreign folder in its log directory.
 fn shared_directory(own: &NodeFile, other: &NodeFile) -> Option<PathBuf> {
     let theirs = other.directories();
     let is_shared = |dir: &PathBuf| {
@@ -127,9 +135,14 @@ fn shared_directory(own: &NodeFile, other: &NodeFile) -> Option<PathBuf> {
 }
 
 fn ports(file: &NodeFile) -> BTreeSet<u16> {
-    // Java ignores the key for HTTP.
-    let http = file.get(HTTP).filter(|_| !file.is_broker());
+    // A broker ignores the config of kraftd's HTTP listener.
+    let http = if file.is_broker() {
+        None
+    } else {
+        file.get(HTTP)
+    };
     let http = http.and_then(|address| address.rsplit(':').next()?.parse().ok());
+
     let endpoints = file.endpoints(LISTENERS).into_iter();
     let ports = endpoints.filter_map(|endpoint| endpoint.port.parse().ok());
     BTreeSet::from_iter(ports.chain(http).filter(|port| *port != 0))

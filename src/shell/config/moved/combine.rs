@@ -24,7 +24,8 @@ const ACCESS: [&str; 4] = [
 /// The start of the keys for a key store, whose certificate names one machine.
 const KEY_STORE: &str = "ssl.key";
 
-/// `decided` has the keys for which the operator gives a value.
+/// Builds the static config of a combined node from those of a broker and a voter. `decided` has
+/// the configs for which the operator gives a value.
 pub(super) fn combined(
     broker: &NodeFile,
     voter: &NodeFile,
@@ -95,10 +96,9 @@ fn join_lists(file: &mut NodeFile, voter: &NodeFile, key: &str) {
             .to_uppercase()
     };
     let mut entries = keys::split_list(file.effective(key).unwrap_or_default());
-    let (known, mut added) = (
-        Vec::from_iter(entries.iter().map(|entry| name(entry))),
-        voter.list(key),
-    );
+    let known = Vec::from_iter(entries.iter().map(|entry| name(entry)));
+
+    let mut added = voter.list(key);
     added.retain(|entry| !known.contains(&name(entry)));
     if !added.is_empty() {
         entries.extend(added);
@@ -109,9 +109,11 @@ fn join_lists(file: &mut NodeFile, voter: &NodeFile, key: &str) {
 /// Gives one controller listener the TLS and SASL settings that it had, below its own prefix. A
 /// broker keeps its own key store, with which it has reached the controllers so far.
 fn secure(file: &mut NodeFile, broker: &NodeFile, voter: &NodeFile, prefix: &str) {
-    let (own, wanted) = (security_keys(broker, prefix), security_keys(voter, prefix));
-    let has_key_store = own.iter().any(|name| name.starts_with(KEY_STORE));
-    for name in own.union(&wanted) {
+    let broker_keys = security_keys(broker, prefix);
+    let voter_keys = security_keys(voter, prefix);
+    let has_key_store = broker_keys.iter().any(|name| name.starts_with(KEY_STORE));
+
+    for name in broker_keys.union(&voter_keys) {
         let prefixed = format!("{prefix}{name}");
         let value = voter.get(&prefixed).or_else(|| voter.effective(name));
         let present = broker.get(&prefixed).or_else(|| broker.effective(name));

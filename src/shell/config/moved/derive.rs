@@ -15,7 +15,7 @@ use super::names::{
 };
 use crate::config::model::HostPort;
 
-/// As in the package's file.
+/// The log directory of a new controller, as in the package's static config.
 pub(super) const DEFAULT_DIRECTORY: &str = "/var/lib/kraftd/data";
 
 /// A setting for all new voters, or for one.
@@ -23,7 +23,7 @@ pub(super) const DEFAULT_DIRECTORY: &str = "/var/lib/kraftd/data";
 pub struct Override {
     node: Option<NodeId>,
     key: String,
-    /// `None` removes the key.
+    /// The new value; `None` removes the property.
     value: Option<String>,
 }
 
@@ -80,24 +80,26 @@ pub struct Target<'a> {
 }
 
 impl Target<'_> {
-    /// Those for one node come last, and so win.
+    /// The overrides that apply to a node. Those for this node alone come last, and so win.
     fn overrides_of(&self, id: NodeId) -> impl Iterator<Item = &Override> {
         let with = |node| self.overrides.iter().filter(move |one| one.node == node);
         with(None).chain(with(Some(id)))
     }
 
     fn list_voters(&self, file: &mut NodeFile) {
-        let (key, other) = match self.is_static {
-            true => (VOTERS, SERVERS),
-            false => (SERVERS, VOTERS),
+        let (key, other) = if self.is_static {
+            (VOTERS, SERVERS)
+        } else {
+            (SERVERS, VOTERS)
         };
-        let entries = self
-            .voters
-            .iter()
-            .map(|(id, address)| match self.is_static {
-                true => format!("{id}@{address}"),
-                false => address.to_string(),
-            });
+        let entries = self.voters.iter().map(|(id, address)| {
+            if self.is_static {
+                format!("{id}@{address}")
+            } else {
+                address.to_string()
+            }
+        });
+
         file.set_list(key, &Vec::from_iter(entries));
         file.remove(other);
     }
@@ -110,9 +112,9 @@ pub type Files = BTreeMap<NodeId, NodeFile>;
 pub struct Derived<'a> {
     pub id: NodeId,
     pub file: NodeFile,
-    /// Its present file, or that of the voter from which a new controller inherits.
+    /// The node's present file, or that of the voter from which a new controller inherits.
     pub base: &'a NodeFile,
-    /// The file of the voter whose controller role it takes over.
+    /// The file of the voter whose controller role the node takes over.
     pub voter: Option<&'a NodeFile>,
 }
 
@@ -268,7 +270,8 @@ fn broker(old: &NodeFile) -> NodeFile {
 
 /// The entries of a list of listeners that are not those of the controller.
 fn of_broker(file: &NodeFile, key: &str) -> Vec<String> {
-    let (names, mut entries) = (file.controller_listeners(), file.list(key));
+    let names = file.controller_listeners();
+    let mut entries = file.list(key);
     let name = |entry: &str| entry.split("://").next().unwrap_or_default().to_uppercase();
     entries.retain(|entry| !names.contains(&name(entry)));
     entries
@@ -277,10 +280,12 @@ fn of_broker(file: &NodeFile, key: &str) -> Vec<String> {
 /// Gives a voter the controller listeners of its predecessor. The first one gets `address`, and
 /// further ones keep their ports.
 fn listen(file: &mut NodeFile, voter: &NodeFile, address: &HostPort) {
-    let (mut bound, mut advertised) = (of_broker(file, LISTENERS), of_broker(file, ADVERTISED));
+    let mut bound = of_broker(file, LISTENERS);
+    let mut advertised = of_broker(file, ADVERTISED);
     if file.is_broker() && bound.is_empty() {
         bound.extend(file.effective(LISTENERS).map(str::to_owned));
     }
+
     // With only the controller in that key, a broker would advertise nothing.
     let may_advertise = !file.is_broker() || !advertised.is_empty();
     let is_same_host = (voter.controller_address()).is_some_and(|old| old.host == address.host);
@@ -301,6 +306,7 @@ fn listen(file: &mut NodeFile, voter: &NodeFile, address: &HostPort) {
             advertised.push(endpoint.text());
         }
     }
+
     file.set_list(LISTENERS, &bound);
     file.set_list(ADVERTISED, &advertised);
 }

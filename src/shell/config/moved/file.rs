@@ -22,7 +22,7 @@ use crate::config::{read_texts, voters};
 #[derive(Clone)]
 struct Part {
     setting: Option<Line>,
-    /// With the last line end.
+    /// The bytes of the lines, including the last line end.
     bytes: Vec<u8>,
 }
 
@@ -49,6 +49,8 @@ pub struct NodeFile {
 }
 
 impl NodeFile {
+    /// Reads the static config of a node.
+    ///
     /// # Errors
     /// The file is unreadable or malformed.
     pub fn read(path: &Path) -> anyhow::Result<Self> {
@@ -85,7 +87,7 @@ impl NodeFile {
         }
     }
 
-    /// With the values that the providers give on this machine, if all of them work here.
+    /// This file with the values that the providers give on this machine, if all of them work here.
     #[must_use]
     pub fn resolved(mut self) -> Self {
         let (texts, _) = read_texts(Some(&self.path), &[]).unwrap_or_default();
@@ -105,7 +107,7 @@ impl NodeFile {
         self.parts.iter().flat_map(|part| &part.setting)
     }
 
-    /// In the order of the file.
+    /// The names of the properties, in the order of the file.
     pub(super) fn keys(&self) -> impl Iterator<Item = &str> {
         self.settings().map(|line| line.key.as_str())
     }
@@ -115,7 +117,7 @@ impl NodeFile {
         BTreeMap::from_iter(pairs.map(|line| (line.key.clone(), line.value.clone())))
     }
 
-    /// As in Java, the last value counts.
+    /// The value of a property. As in Java, the last value counts.
     pub fn get(&self, key: &str) -> Option<&str> {
         let line = self.settings().rfind(|line| line.key == key)?;
         Some(trim(&line.value))
@@ -147,7 +149,7 @@ impl NodeFile {
         )
     }
 
-    /// Whether it has a password that `old` lacks.
+    /// Whether this file has a password that `old` lacks.
     pub fn adds_secret_to(&self, old: &Self) -> bool {
         self.settings().any(|line| {
             keys::find_prefixed(&line.key).is_some_and(|key| key.kind == keys::Kind::Password)
@@ -180,7 +182,7 @@ impl NodeFile {
         self.parts.retain(|part| !part.sets(key));
     }
 
-    /// Takes the place of the key's first line, or comes last.
+    /// Sets the lines of a property. They take the place of its first line, or else come last.
     fn put(&mut self, key: &str, part: Part) {
         let at = self.parts.iter().position(|part| part.sets(key));
         self.remove(key);
@@ -193,7 +195,7 @@ impl NodeFile {
         self.put(key, Part { setting, bytes });
     }
 
-    /// An empty list removes the key.
+    /// Sets a property to a list. An empty list removes the property.
     pub(super) fn set_list(&mut self, key: &str, entries: &[String]) {
         match entries {
             [] => self.remove(key),
@@ -209,6 +211,8 @@ impl NodeFile {
         }
     }
 
+    /// The id of the node that this file is for.
+    ///
     /// # Errors
     /// The file does not show which node it is for.
     pub fn id(&self) -> Result<NodeId, MoveError> {
@@ -230,7 +234,7 @@ impl NodeFile {
         self.list(ROLES).iter().any(|role| role == "controller")
     }
 
-    /// The directory with the metadata log comes first.
+    /// The node's log directories. The one with the metadata log comes first.
     pub fn directories(&self) -> Vec<PathBuf> {
         let logs = self.get("log.dirs").or_else(|| self.effective("log.dir"));
         let own = self.get("metadata.log.dir").map(str::to_owned);
@@ -238,7 +242,7 @@ impl NodeFile {
         Vec::from_iter(all.map(PathBuf::from))
     }
 
-    /// In capitals. Peers use the first.
+    /// The names of the controller listeners, in capitals. Peers use the first.
     pub fn controller_listeners(&self) -> Vec<String> {
         let names = self.list(CONTROLLER_NAMES);
         Vec::from_iter(names.iter().map(|name| name.to_uppercase()))
@@ -260,7 +264,7 @@ impl NodeFile {
         })
     }
 
-    /// Without the entries that are a `${...}` as a whole.
+    /// The endpoints in the list `key`, without the entries that are a `${...}` as a whole.
     pub(super) fn endpoints(&self, key: &str) -> Vec<Endpoint> {
         Vec::from_iter(
             self.list(key)
@@ -278,7 +282,7 @@ impl NodeFile {
     }
 }
 
-/// One name for the usual ways to write a host.
+/// Normalizes a host, so that the usual ways to write it give one name.
 pub(super) fn machine(host: &str) -> String {
     match host {
         "127.0.0.1" | "::1" => "localhost".to_owned(),
@@ -296,10 +300,11 @@ pub(super) struct Endpoint {
 impl Endpoint {
     pub(super) fn parse(text: &str) -> Option<Self> {
         let (name, address) = text.split_once("://")?;
-        let colon = match address.ends_with('}') {
-            true => address.rfind(":${"),
-            false => address.rfind(':'),
-        }?;
+        let colon = if address.ends_with('}') {
+            address.rfind(":${")?
+        } else {
+            address.rfind(':')?
+        };
         Some(Self {
             name: name.to_owned(),
             host: address[..colon].trim_matches(['[', ']']).to_owned(),
@@ -317,21 +322,26 @@ impl Endpoint {
     }
 
     fn address(&self) -> Option<HostPort> {
-        let port = self.port.parse().ok().filter(|_| !self.is_portable())?;
+        if self.is_portable() {
+            return None;
+        }
+        let port = self.port.parse().ok()?;
         let host = self.host.clone();
         Some(HostPort { host, port })
     }
 
     pub(super) fn text(&self) -> String {
         let Self { name, host, port } = self;
-        match host.contains(':') && !host.contains("${") {
-            true => format!("{name}://[{host}]:{port}"),
-            false => format!("{name}://{host}:{port}"),
+        if host.contains(':') && !host.contains("${") {
+            format!("{name}://[{host}]:{port}")
+        } else {
+            format!("{name}://{host}:{port}")
         }
     }
 }
 
-/// In ASCII, so that the text is the same in each encoding of the file.
+/// Escapes a text for a properties file. The result is ASCII, so that it is the same in each
+/// encoding of the file.
 fn escape(text: &str, special: &str) -> String {
     let mut escaped = String::new();
     for (at, unit) in text.encode_utf16().enumerate() {

@@ -5,7 +5,7 @@ use kraftd_core::keys::{self, LISTENER_PREFIX, Reader};
 use super::file::NodeFile;
 use super::names::{ADVERTISED, EARLY, LISTENERS, PROVIDERS, ROLES, SERVERS, VOTERS};
 
-/// The id, roles, directories, listeners and voters of one node.
+/// The configs that belong to one node: its id, roles, directories, listeners and voters.
 const OWN_KEYS: [&str; 14] = [
     ROLES,
     "node.id",

@@ -33,7 +33,7 @@ impl Kind {
 #[derive(Debug)]
 pub struct Object {
     pub kind: Kind,
-    /// `None` is the namespace of this pod.
+    /// The object's namespace; `None` stands for the namespace of this pod.
     pub namespace: Option<String>,
     pub name: String,
 }
@@ -61,10 +61,11 @@ pub(super) fn get(object: &Object) -> anyhow::Result<Data> {
 /// One configured provider.
 pub(super) struct Kubernetes<'a> {
     kind: Kind,
-    /// Between the values of several keys.
+    /// The text between the values of several keys.
     separator: String,
     api: &'a dyn Fn(&Object) -> anyhow::Result<Data>,
-    /// Each object is read once, so that a key and its certificate belong together.
+    /// The objects read so far. Each is read once, so that a key and its certificate belong
+    /// together.
     objects: RefCell<BTreeMap<String, Result<Data, Rc<anyhow::Error>>>>,
 }
 
