@@ -33,7 +33,7 @@ enum Credential {
         mechanism: ScramMechanism,
         name: String,
         password: String,
-        /// The name is the id of a delegation token, and the password its HMAC.
+        /// Whether the name is the id of a delegation token, and the password its HMAC.
         is_token: bool,
     },
     OauthBearer(Arc<oauth::TokenSource>),
@@ -159,7 +159,8 @@ impl ClientLogin {
 
 /// The user and password of an entry.
 fn user(scope: &Scope, entry: &Entry, findings: &mut Vec<Finding>) -> (String, String) {
-    let (user, password) = (option(entry, "username"), option(entry, "password"));
+    let user = option(entry, "username");
+    let password = option(entry, "password");
     for (key, value) in [("username", user), ("password", password)] {
         if value.is_empty() {
             findings.push(super::jaas::hidden(

@@ -64,7 +64,7 @@ pub enum SaslServerError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AccountName {
     User(String),
-    /// By its id, which is no secret.
+    /// A delegation token, by its id, which is no secret.
     DelegationToken(String),
 }
 

@@ -91,7 +91,7 @@ const LOGIN_HANDLER: (&str, &str) = (
 /// The server side of SASL on one listener.
 pub struct Mechanisms {
     names: Vec<String>,
-    /// In the order of the names.
+    /// The offered mechanisms, in the order of their names in the config.
     offers: Vec<Offer>,
     credentials: Arc<dyn Credentials>,
     decoys: Arc<scram::Decoys>,

@@ -90,11 +90,11 @@ pub trait Credentials: Send + Sync {
 /// The data of a delegation token that a login needs.
 #[derive(Clone, PartialEq, Eq)]
 pub struct TokenCredential {
-    /// Its HMAC in base64, which is the password.
+    /// The token's HMAC in base64, which is the password.
     pub hmac: String,
-    /// The principal that it authenticates.
+    /// The principal that the token authenticates.
     pub owner: Principal,
-    /// When it expires.
+    /// When the token expires.
     pub expires_at: Timestamp,
 }
 
@@ -106,7 +106,7 @@ impl fmt::Debug for TokenCredential {
     }
 }
 
-/// Contains no credentials; for checks of a configuration without metadata.
+/// An empty set of credentials, for checks of a config without metadata.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoCredentials;
 

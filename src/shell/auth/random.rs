@@ -13,7 +13,7 @@ pub(super) fn bytes() -> [u8; 32] {
     hash.finalize().into()
 }
 
-/// 130 of these bits as a number in base 36, as Java's `BigInteger` writes it.
+/// Writes 130 of `bits` as a number in base 36, as Java's `BigInteger` does.
 pub(super) fn text(bits: [u8; 32]) -> String {
     const HALF: u32 = 65;
     let (first, rest) = bits.split_at(16);
@@ -23,7 +23,9 @@ pub(super) fn text(bits: [u8; 32]) -> String {
             .fold(0, |sum, byte| sum << 8 | u128::from(*byte));
         whole >> (u128::BITS - HALF)
     };
-    let (mut high, mut low) = (half(first), half(rest));
+    let mut high = half(first);
+    let mut low = half(rest);
+
     let mut digits = Vec::new();
     while (high, low) != (0, 0) || digits.is_empty() {
         low |= (high % 36) << HALF;

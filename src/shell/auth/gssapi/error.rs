@@ -30,7 +30,8 @@ pub enum GssapiError {
 }
 
 impl From<libgssapi::error::Error> for GssapiError {
-    /// The library keeps the details of a status only until its next error, so they are read now.
+    /// Converts an error at once, because the library keeps the details of a status only until its
+    /// next error.
     fn from(error: libgssapi::error::Error) -> Self {
         let status = error.to_string();
         Self::Library { status }

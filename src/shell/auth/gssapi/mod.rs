@@ -24,7 +24,7 @@ use crate::config::{Config, Finding, FindingKind, Scope, Severity, jvm};
 /// The name of the mechanism.
 pub(super) const MECHANISM: &str = "GSSAPI";
 
-/// For servers, and for clients.
+/// The environment variables that name the keytab: one for servers, and one for clients.
 const KEYTABS: [&str; 2] = ["KRB5_KTNAME", "KRB5_CLIENT_KTNAME"];
 const TICKETS: &str = "KRB5CCNAME";
 const SERVICE: &str = "sasl.kerberos.service.name";
@@ -67,7 +67,7 @@ fn keytab(entry: &Entry) -> Option<String> {
 
 /// The settings that both sides share.
 struct Identity {
-    /// `NAME/HOST@REALM`
+    /// The Kerberos principal, as `NAME/HOST@REALM`.
     principal: String,
     /// The name of the Kafka service.
     service: String,
@@ -76,12 +76,13 @@ struct Identity {
 impl Identity {
     fn new(scope: &Scope, entry: &Entry) -> Result<Self, Vec<Finding>> {
         let refuse = |rule: &str, fix: &str| vec![hidden(scope, Severity::Error, rule, fix)];
-        let option = |name: &str| entry.options.get(name).map_or("", |it| it.trim());
+        let option = |name: &str| entry.options.get(name).map_or("", |value| value.trim());
         let principal = option("principal");
         if principal.is_empty() {
             let fix = "add the option principal=\"kafka/HOST@REALM\"";
             return Err(refuse("has no principal", fix));
         }
+
         let Some(keytab) = keytab(entry) else {
             return Err(refuse("has no keytab", "add the option keyTab=\"FILE\""));
         };
@@ -90,6 +91,7 @@ impl Identity {
             let rule = format!("names a keytab that cannot be read: {error}");
             return Err(refuse(&rule, "correct the option keyTab"));
         }
+
         let is_set = |name| std::env::var(name).is_ok_and(|value| value == keytab);
         if !KEYTABS.into_iter().all(is_set) {
             let fix = format!(
@@ -102,11 +104,10 @@ impl Identity {
                 &fix,
             ));
         }
-        let (own, configured) = (
-            option("serviceName"),
-            scope.text(SERVICE).unwrap_or_default(),
-        );
-        let service = match (own, configured.as_str()) {
+
+        let in_entry = option("serviceName");
+        let configured = scope.text(SERVICE).unwrap_or_default();
+        let service = match (in_entry, configured.as_str()) {
             ("", "") => {
                 return Err(vec![Finding {
                     severity: Severity::Error,
@@ -119,12 +120,13 @@ impl Identity {
                 }]);
             }
             ("", service) | (service, "") => service,
-            (own, configured) if own == configured => own,
+            (in_entry, configured) if in_entry == configured => in_entry,
             _ => {
                 let rule = format!("has a serviceName that differs from {SERVICE}");
                 return Err(refuse(&rule, "remove the option serviceName"));
             }
         };
+
         Ok(Self {
             principal: principal.to_owned(),
             service: service.to_owned(),

@@ -12,7 +12,7 @@ pub(super) struct Rules {
 
 #[derive(Debug)]
 enum Rule {
-    /// Removes the host and the node's own realm.
+    /// The rule DEFAULT, which removes the host and the node's own realm.
     Default,
     Format(Format),
 }
@@ -22,7 +22,7 @@ enum Rule {
 struct Format {
     components: usize,
     format: Vec<Part>,
-    /// Matches the whole result of the format.
+    /// The pattern that the whole result of the format must match.
     condition: Option<Regex>,
     substitution: Option<Substitution>,
     case: Option<fn(&str) -> String>,
@@ -67,6 +67,8 @@ const RULE: &str = r"(?x)^(?: DEFAULT | RULE:\[(\d+):([^\]]*)\] (?:\(([^)]*)\))?
     (?:s/([^/]*)/([^/]*)/(g)?)? /? ([LU])? )$";
 
 impl Rules {
+    /// Parses the rules that map Kerberos principals to short names.
+    ///
     /// # Errors
     /// The invalid rule and the reason.
     pub(super) fn parse(texts: &[String], realm: &str) -> Result<Self, InvalidRule> {
@@ -141,7 +143,8 @@ impl Rule {
 }
 
 impl Format {
-    /// `parts`: the realm, then the components.
+    /// The short name, if this rule applies. `parts` has the realm, then the components of the
+    /// principal.
     fn apply(&self, parts: &[&str]) -> Option<String> {
         if parts.len() != self.components + 1 {
             return None;
@@ -163,18 +166,21 @@ impl Format {
 }
 
 impl Substitution {
-    /// As in Java, an empty match may directly follow another match.
+    /// Substitutes the first match in `text`, or all if the rule is global. As in Java, an empty
+    /// match may directly follow another match.
     fn apply(&self, text: &str) -> String {
         let mut out = String::new();
-        let (mut copied, mut from) = (0, 0);
+        let mut copied = 0;
+        let mut from = 0;
         while from <= text.len()
-            && let Some(found) = self.from.captures_at(text, from)
+            && let Some(captures) = self.from.captures_at(text, from)
         {
-            let whole = found.get_match();
+            let whole = captures.get_match();
             out.push_str(&text[copied..whole.start()]);
             write(&mut out, &self.to, |group| {
-                found.get(group).map(|it| it.as_str())
+                captures.get(group).map(|capture| capture.as_str())
             });
+
             copied = whole.end();
             let next = text[copied..].chars().next().map_or(1, char::len_utf8);
             from = copied + if whole.is_empty() { next } else { 0 };
@@ -182,6 +188,7 @@ impl Substitution {
                 break;
             }
         }
+
         out.push_str(&text[copied..]);
         out
     }

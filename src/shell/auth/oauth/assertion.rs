@@ -57,7 +57,7 @@ enum FileProblem {
 /// The source of assertions. Its files are read for each assertion, so they can be replaced.
 #[derive(Clone)]
 pub(super) enum Assertion {
-    /// Another program writes them, such as the kubelet.
+    /// A file to which another program writes the assertions, such as the kubelet.
     File(PathBuf),
     Signed(Box<Signer>),
 }
@@ -111,15 +111,17 @@ impl Assertion {
             );
             return None;
         };
+
         let claim = |name: &str| Some((name.into(), text(scope, &format!("claim.{name}"))?.into()));
         let seconds = |name: &str| scope.number(&format!("{PREFIX}claim.{name}.seconds"));
-        let is_ec = text(scope, "algorithm").is_some_and(|it| it.eq_ignore_ascii_case("ES256"));
+        let is_ec = text(scope, "algorithm").is_some_and(|name| name.eq_ignore_ascii_case("ES256"));
         Some(Self::Signed(Box::new(Signer {
             key,
             passphrase: text(scope, "private.key.passphrase").map(Secret),
-            algorithm: match is_ec {
-                true => Algorithm::ES256,
-                false => Algorithm::RS256,
+            algorithm: if is_ec {
+                Algorithm::ES256
+            } else {
+                Algorithm::RS256
             },
             claims: ["aud", "iss", "sub"]
                 .into_iter()
@@ -132,6 +134,8 @@ impl Assertion {
         })))
     }
 
+    /// Reads or signs a new assertion.
+    ///
     /// # Errors
     /// If one of the files is unusable.
     pub(super) fn create(&self, now: Timestamp, read: ReadFile) -> Result<String, AssertionError> {
@@ -161,7 +165,8 @@ fn load<T>(
 }
 
 impl Signer {
-    /// As in Kafka, the template replaces configured claims, and the times replace both.
+    /// Signs a new assertion. As in Kafka, the template replaces configured claims, and the times
+    /// replace both.
     fn create(&self, now: Timestamp, read: ReadFile) -> Result<String, AssertionError> {
         let mut header = Claims::new();
         let mut claims = self.claims.clone();

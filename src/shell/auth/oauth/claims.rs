@@ -14,12 +14,14 @@ pub(super) type Claims = Map<String, Value>;
 pub(super) struct Jwt<'a> {
     pub(super) header: Claims,
     pub(super) claims: Claims,
-    /// The signed part.
+    /// The part of the token that the signature covers.
     pub(super) signed: &'a str,
     pub(super) signature: &'a str,
 }
 
 impl<'a> Jwt<'a> {
+    /// Splits and decodes a token.
+    ///
     /// # Errors
     /// The violated rule, without any part of the token.
     pub(super) fn parse(token: &'a str) -> Result<Self, TokenError> {
@@ -60,7 +62,9 @@ fn object(part: &str) -> Option<Claims> {
 
 /// The number of names in a valid JSON text: only names are followed by a colon.
 fn count_names(json: &[u8]) -> usize {
-    let (mut count, mut is_text, mut is_escaped) = (0, false, false);
+    let mut count = 0;
+    let mut is_text = false;
+    let mut is_escaped = false;
     for byte in json {
         match byte {
             _ if is_escaped => is_escaped = false,

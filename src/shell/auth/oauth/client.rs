@@ -31,7 +31,8 @@ const HANDLER_UNSECURED: &str = "org.apache.kafka.common.security.oauthbearer.in
 const RETRIEVER: &str = "sasl.oauthbearer.jwt.retriever.class";
 const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer.";
 const VALIDATOR: &str = "sasl.oauthbearer.jwt.validator.class";
-/// A token is sent in one frame, and servers accept 524288 bytes by default.
+/// The largest token of this node. It is sent in one frame, and servers accept 524288 bytes by
+/// default.
 const TOKEN_BYTES_MAX: usize = 256 * 1024;
 
 /// The token of this node and its source.

@@ -16,22 +16,22 @@ const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 /// A URL in the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Endpoint {
-    /// `file:`
+    /// A `file:` URL.
     File(PathBuf),
-    /// `http:` or `https:`
+    /// An `http:` or `https:` URL.
     Http(HttpUrl),
 }
 
 /// An `http:` or `https:` URL.
 #[derive(Clone, PartialEq, Eq)]
 pub struct HttpUrl {
-    /// `https:`
+    /// Whether the scheme is `https:`.
     pub is_tls: bool,
     /// A name or address, IPv6 without brackets.
     pub host: String,
-    /// 80 or 443 where the URL has none.
+    /// The port; 80 or 443 if the URL has none.
     pub port: u16,
-    /// Path and query.
+    /// The path and the query of the URL.
     pub target: String,
 }
 
@@ -140,6 +140,8 @@ impl Endpoint {
 }
 
 impl HttpUrl {
+    /// Parses an `http:` or `https:` URL.
+    ///
     /// # Errors
     /// The violated rule.
     pub fn parse(text: &str) -> Result<Self, UrlError> {
@@ -183,7 +185,8 @@ impl HttpUrl {
     /// The host and port in the form of `Host` headers and URLs.
     #[must_use]
     pub fn authority(&self) -> String {
-        let (host, port) = (&self.host, self.port);
+        let host = &self.host;
+        let port = self.port;
         let host = if host.contains(':') {
             format!("[{host}]")
         } else {
@@ -196,7 +199,7 @@ impl HttpUrl {
     }
 }
 
-/// For the log, without the query, which may contain a secret.
+/// Formats the URL for the log, without the query, which may contain a secret.
 impl std::fmt::Display for Endpoint {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
@@ -206,7 +209,7 @@ impl std::fmt::Display for Endpoint {
     }
 }
 
-/// For the log, without the query, which may contain a secret.
+/// Formats the URL for the log, without the query, which may contain a secret.
 impl std::fmt::Display for HttpUrl {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let scheme = if self.is_tls { "https" } else { "http" };
@@ -215,7 +218,7 @@ impl std::fmt::Display for HttpUrl {
     }
 }
 
-/// Without the query too, since errors contain URLs.
+/// The debug output omits the query too, since errors contain URLs.
 impl std::fmt::Debug for HttpUrl {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         std::fmt::Display::fmt(self, f)

@@ -53,10 +53,11 @@ pub enum TokenError {
     #[error("the token lacks a required scope")]
     InsufficientScope { required: Vec<String> },
 
-    /// Only for this node's token, whose refresh is scheduled by its expiry.
+    /// The token has no expiry. That is an error only for this node's token, whose refresh is
+    /// scheduled by its expiry.
     #[error("the token has no claim 'exp'")]
     NoExpiry,
-    /// Only for this node's token.
+    /// This node's token had expired when the node received it.
     #[error("the token has expired; check the clocks")]
     ExpiredOnArrival,
 }

@@ -10,14 +10,15 @@ use serde_json::Value;
 use super::claims::{self, Jwt, decode};
 use super::error::{JwkError, KeySetError, TokenError};
 
-/// Each costs the check of a signature. Providers publish a few keys at a time.
+/// The most keys that are tried for one token. Each costs the check of a signature, and providers
+/// publish a few keys at a time.
 const KEYS_TRIED_MAX: usize = 16;
 
 /// The keys of an identity provider that can verify signatures.
 #[derive(Default)]
 pub struct KeySet {
     keys: Vec<Key>,
-    /// The id of each other key, and why it cannot.
+    /// The id of each key that cannot verify signatures, with the reason.
     skipped: Vec<(Option<String>, JwkError)>,
 }
 
@@ -29,7 +30,7 @@ struct Key {
 }
 
 enum Kind {
-    /// With the only algorithm for its curve, if it is an EC key.
+    /// A key that `jsonwebtoken` supports. An EC key comes with the only algorithm for its curve.
     Known(DecodingKey, Option<Algorithm>),
     /// A point on P-521, which `jsonwebtoken` does not support.
     P521(Vec<u8>),
@@ -220,7 +221,8 @@ impl Kind {
     }
 
     fn verify(&self, algorithm: SignatureKind, jwt: &Jwt<'_>) -> Option<bool> {
-        let (message, signature) = (jwt.signed.as_bytes(), decode(jwt.signature)?);
+        let message = jwt.signed.as_bytes();
+        let signature = decode(jwt.signature)?;
         match (self, algorithm) {
             (Self::Known(key, _), SignatureKind::Known(algorithm)) => {
                 let signature = URL_SAFE_NO_PAD.encode(signature);
@@ -237,7 +239,8 @@ impl Kind {
     }
 }
 
-/// A shared secret has at least the length of the hash (RFC 7518, section 3.2).
+/// Whether a shared secret has at least the length of the hash (RFC 7518, section 3.2). Keys for
+/// other algorithms pass.
 fn is_long_enough(key: &DecodingKey, algorithm: Algorithm) -> bool {
     let bytes = match algorithm {
         Algorithm::HS256 => 32,

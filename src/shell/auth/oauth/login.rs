@@ -23,6 +23,8 @@ pub(super) struct Unsecured {
 }
 
 impl Unsecured {
+    /// Builds the content of a token from the options of a JAAS entry.
+    ///
     /// # Errors
     /// The option that is missing or invalid, with its rule.
     pub(super) fn new(options: &BTreeMap<String, String>) -> Result<Self, JaasOptionError> {

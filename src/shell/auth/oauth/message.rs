@@ -12,7 +12,8 @@ pub(super) const ACKNOWLEDGE: &[u8] = b"\x01";
 /// as in Kafka.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct First<'a> {
-    /// Empty if the client sent none. `=2C` and `=3D` are not decoded, as in Kafka.
+    /// The identity as which the client wants to act; empty if it sent none. `=2C` and `=3D` are
+    /// not decoded, as in Kafka.
     pub(super) authorization_id: &'a str,
     pub(super) token: &'a str,
 }
@@ -122,7 +123,7 @@ pub(super) fn is_value(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(is_valid)
 }
 
-/// ASCII, where `=2C` stands for a comma and `=3D` for `=`.
+/// Whether `text` is a valid SASL name: ASCII, where `=2C` stands for a comma and `=3D` for `=`.
 fn is_sasl_name(text: &str) -> bool {
     let mut parts = text.split('=');
     let first = parts.next().unwrap_or_default();

@@ -6,7 +6,7 @@ use kraftd_core::types::quote;
 
 use crate::config::jvm::Options;
 
-/// Java adds these to every `http.nonProxyHosts` that is not empty.
+/// The patterns of loopback hosts. Java adds them to every `http.nonProxyHosts` that is not empty.
 const LOOPBACK: &str = "localhost|127.*|[::1]|0.0.0.0|[::0]";
 
 /// The proxies of a JVM. By default, there are none.
@@ -24,7 +24,7 @@ pub struct Proxies {
 pub struct Proxy {
     /// A name or address, IPv6 without brackets.
     pub host: String,
-    /// 80 for `http:` and 443 for `https:` where no property sets it.
+    /// The proxy's port; 80 for `http:` and 443 for `https:` if no property sets it.
     pub port: u16,
     property: String,
 }
@@ -77,7 +77,8 @@ impl Proxies {
     }
 }
 
-/// `*` is a wildcard only at the ends of a pattern.
+/// Whether `host` matches a pattern of `http.nonProxyHosts`. `*` is a wildcard only at the ends of
+/// a pattern.
 fn matches(pattern: &str, host: &str) -> bool {
     match (pattern.strip_prefix('*'), pattern.strip_suffix('*')) {
         (Some(rest), Some(_)) => host.contains(rest.strip_suffix('*').unwrap_or_default()),
@@ -88,7 +89,8 @@ fn matches(pattern: &str, host: &str) -> bool {
 }
 
 impl Proxy {
-    /// The older `proxyHost` and `proxyPort` apply to both schemes.
+    /// Reads the proxy of one scheme from the JVM options. The older `proxyHost` and `proxyPort`
+    /// apply to both schemes.
     fn new(jvm: &Options, prefix: &str, default_port: u16) -> Option<Self> {
         let (used, other, host) = [(prefix, "proxy"), ("proxy", prefix)]
             .into_iter()
@@ -106,7 +108,8 @@ impl Proxy {
     }
 }
 
-/// For the log, without a user and password that were put before the host by mistake.
+/// Formats the proxy for the log, without a user and password that were put before the host by
+/// mistake.
 impl fmt::Display for Proxy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let host = match self.host.rsplit_once('@') {

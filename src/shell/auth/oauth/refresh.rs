@@ -4,7 +4,7 @@ use kraftd_core::types::Timestamp;
 
 use crate::config::Scope;
 
-/// The settings.
+/// The configs that decide when a token is refreshed.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Refresh {
     window_factor: f64,

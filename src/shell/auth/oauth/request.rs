@@ -30,14 +30,14 @@ type JaasOptions = BTreeMap<String, String>;
 pub struct Request {
     /// The token endpoint.
     pub url: HttpUrl,
-    /// TLS options for it.
+    /// The TLS options for the token endpoint.
     pub trust: Trust,
-    /// The proxies on the way to it.
+    /// The proxies on the way to the token endpoint.
     pub proxies: Proxies,
     grant: Grant,
-    /// `None`: not set.
+    /// The timeout for connecting; `None` if it is not set.
     pub connect_timeout: Option<Duration>,
-    /// `None`: not set.
+    /// The timeout for the response; `None` if it is not set.
     pub read_timeout: Option<Duration>,
     /// The wait after the first failure; doubled after each further one.
     pub retry_backoff: Duration,
@@ -144,14 +144,17 @@ impl Grant {
             let assertion = Assertion::read(report, jvm)?;
             return Some(Self::Assertion(form(&fields, encode), assertion));
         }
+
         let id = credential(report, options, CLIENT_ID, "clientId");
         let secret = credential(report, options, CLIENT_SECRET, "clientSecret");
         // Off by default, as in Kafka, since existing files contain encoded values.
-        let encode = match scope.boolean("sasl.oauthbearer.header.urlencode") {
-            true => encode,
-            false => |text: &str| text.to_owned(),
+        let encode = if scope.boolean("sasl.oauthbearer.header.urlencode") {
+            encode
+        } else {
+            |text: &str| text.to_owned()
         };
         let login = STANDARD.encode(format!("{}:{}", encode(&id?), encode(&secret?)));
+
         let fields = [
             ("grant_type", Some("client_credentials")),
             ("scope", scopes.as_deref()),

@@ -31,7 +31,7 @@ const VALIDATORS: [&str; 2] = [
     "org.apache.kafka.common.security.oauthbearer.BrokerJwtValidator",
 ];
 
-/// Tokens in one login: each costs the check of a signature.
+/// The most tokens that a client may send in one exchange. Each costs the check of a signature.
 const TOKENS_MAX: u8 = 3;
 
 /// Validates the tokens of the clients of one listener.
@@ -51,9 +51,9 @@ enum Rules {
 pub struct KeySource {
     /// The URL of the key set.
     pub endpoint: Endpoint,
-    /// TLS options for it.
+    /// The TLS options for the URL of the key set.
     pub trust: Trust,
-    /// The proxies on the way to it.
+    /// The proxies on the way to the URL of the key set.
     pub proxies: Proxies,
     /// The time between two refreshes.
     pub refresh: Duration,

@@ -16,7 +16,7 @@ const ISSUER: &str = "sasl.oauthbearer.expected.issuer";
 /// The rules for signed tokens.
 #[derive(Debug)]
 pub(super) struct Rules {
-    /// One of them is sufficient; an empty list accepts every token.
+    /// The accepted audiences. One of them is sufficient; an empty list accepts every token.
     audiences: Vec<String>,
     issuer: Option<String>,
     clock_skew_seconds: i64,
@@ -67,6 +67,8 @@ impl Rules {
         rules
     }
 
+    /// Checks a signed token against these rules.
+    ///
     /// # Errors
     /// The reason why the token is rejected, without any part that would help to use it.
     pub(super) fn check(

@@ -20,6 +20,8 @@ pub(super) struct Rules {
 }
 
 impl Rules {
+    /// Reads the rules from the options of a JAAS entry.
+    ///
     /// # Errors
     /// The invalid option and its rule.
     pub(super) fn new(options: &BTreeMap<String, String>) -> Result<Self, JaasOptionError> {
@@ -72,7 +74,7 @@ impl Rules {
         })
     }
 
-    /// `nbf` is ignored, as in Kafka.
+    /// Checks the times of a token, and returns its expiry. `nbf` is ignored, as in Kafka.
     fn check_times(&self, claims: &Claims, now: Timestamp) -> Result<Timestamp, TokenError> {
         let ms = |name| -> Result<Option<f64>, TokenError> {
             let seconds = claims::number(claims, name)?.and_then(serde_json::Number::as_f64);

@@ -15,7 +15,7 @@ pub(in crate::auth) struct Client {
     mechanism: ScramMechanism,
     password: String,
     nonce: String,
-    /// The first message without its header.
+    /// The client's first message, without its header.
     first: String,
     state: State,
 }
@@ -29,7 +29,8 @@ enum State {
 }
 
 impl Client {
-    /// `is_token`: the name is the id of a delegation token, and the password its HMAC.
+    /// Creates the client side of an exchange. With `is_token`, the name is the id of a delegation
+    /// token, and the password its HMAC.
     pub(in crate::auth) fn new(
         mechanism: ScramMechanism,
         name: &str,

@@ -5,16 +5,16 @@ use base64::Engine;
 use base64::alphabet::STANDARD;
 use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
 
-/// As in Java: padding is required, and the unused bits before it are ignored.
+/// Base64 as in Java: padding is required, and the unused bits before it are ignored.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
     &STANDARD,
     GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true),
 );
 
-/// `n,[a=AUTHZID],[m=VALUE,]n=NAME,r=NONCE[,KEY=VALUE]*`
+/// The client's first message: `n,[a=AUTHZID],[m=VALUE,]n=NAME,r=NONCE[,KEY=VALUE]*`.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct ClientFirst<'a> {
-    /// Still encoded, as Java compares the encoded form.
+    /// The authorization id. It is still encoded, as Java compares the encoded form.
     pub(super) authorization: Option<&'a str>,
     pub(super) name: String,
     pub(super) nonce: &'a str,
@@ -53,7 +53,7 @@ impl<'a> ClientFirst<'a> {
     }
 }
 
-/// `[m=VALUE,]r=NONCE,s=SALT,i=ITERATIONS[,KEY=VALUE]*`
+/// The server's first message: `[m=VALUE,]r=NONCE,s=SALT,i=ITERATIONS[,KEY=VALUE]*`.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct ServerFirst<'a> {
     pub(super) nonce: &'a str,
@@ -70,18 +70,21 @@ impl<'a> ServerFirst<'a> {
         let nonce = nonce(parts.next()?)?;
         let salt = decode(parts.next()?.strip_prefix("s=")?)?;
         let iterations = parts.next()?.strip_prefix("i=")?;
-        let is_number = iterations.bytes().all(|it| it.is_ascii_digit());
+        if !iterations.bytes().all(|byte| byte.is_ascii_digit()) {
+            return None;
+        }
         parts.try_for_each(|part| extension(part).map(drop))?;
+
         Some(Self {
             nonce,
             salt,
-            iterations: iterations.parse().ok().filter(|_| is_number)?,
+            iterations: iterations.parse().ok()?,
             text,
         })
     }
 }
 
-/// `c=CHANNEL,r=NONCE[,KEY=VALUE]*,p=PROOF`
+/// The client's last message: `c=CHANNEL,r=NONCE[,KEY=VALUE]*,p=PROOF`.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct ClientFinal<'a> {
     pub(super) nonce: &'a str,
@@ -105,7 +108,7 @@ impl<'a> ClientFinal<'a> {
     }
 }
 
-/// `v=SIGNATURE[,KEY=VALUE]*` or `e=ERROR`
+/// The server's last message: `v=SIGNATURE[,KEY=VALUE]*` or `e=ERROR`.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum ServerFinal<'a> {
     Signature(Vec<u8>),
@@ -150,8 +153,10 @@ fn decode(text: &str) -> Option<Vec<u8>> {
 }
 
 fn text(message: &[u8]) -> Option<&str> {
-    let is_valid = message.iter().all(|it| matches!(it, 1..=0x7f));
-    std::str::from_utf8(message).ok().filter(|_| is_valid)
+    if !message.iter().all(|byte| matches!(byte, 1..=0x7f)) {
+        return None;
+    }
+    std::str::from_utf8(message).ok()
 }
 
 /// The parts after `m=VALUE`, which Java ignores.

@@ -13,7 +13,8 @@ use crate::auth::{
     TokenCredential, random,
 };
 
-/// A login keeps the first message in memory. Real ones have some 100 bytes.
+/// The longest message of a client. An exchange keeps the first message in memory, and real ones
+/// have some 100 bytes.
 const MESSAGE_BYTES_MAX: usize = 4096;
 
 /// Creates salts for unknown users, so that clients cannot find out which users exist (Java rejects
@@ -37,13 +38,13 @@ pub(in crate::auth) struct Server {
     mechanism: ScramMechanism,
     credentials: Arc<dyn Credentials>,
     decoys: Arc<Decoys>,
-    /// Set between the two messages of the client.
+    /// The server's challenge. It is set between the two messages of the client.
     challenge: Option<Challenge>,
 }
 
 pub(super) struct Challenge {
     account: Account,
-    /// The user or token in the log.
+    /// How the log names the user or the token.
     name: AccountName,
     salt: Vec<u8>,
     nonce: String,
@@ -72,7 +73,7 @@ impl Server {
         }
     }
 
-    /// `nonce` is the server's part of the nonce.
+    /// Builds the server's first message. `nonce` is the server's part of the nonce.
     pub(super) fn challenge(
         &self,
         token: &[u8],
@@ -215,7 +216,7 @@ impl ServerExchange for Server {
     }
 }
 
-/// Clients receive Java's generic message.
+/// A failure with a reason for the log. The client receives Java's generic message.
 const fn fail(reason: SaslServerError) -> LoginError {
     LoginError {
         message: None,
