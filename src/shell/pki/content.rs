@@ -23,7 +23,7 @@ pub(crate) struct TrustedEntry {
 #[derive(Debug)]
 pub(crate) struct KeyEntry {
     pub(crate) alias: String,
-    /// `None` if the store was opened without its password.
+    /// The private key; `None` if the keystore was opened without its password.
     pub(crate) key: Option<Pkcs8>,
     pub(crate) chain: Vec<CertificateDer<'static>>,
 }

@@ -13,18 +13,19 @@ pub(crate) const SET: u8 = 0x31;
 const CONSTRUCTED: u8 = 0x20;
 const NULL: [u8; 2] = [0x05, 0];
 
-/// Deeper values are in no store.
+/// The deepest nesting of values that is accepted. No keystore has deeper ones.
 const DEPTH_MAX: usize = 16;
 
-/// The identifiers of certificate templates, the longest in use, have about 40 bytes.
+/// The longest object identifier that is accepted. Those of certificate templates, the longest in
+/// use, have about 40 bytes.
 const OID_BYTES_MAX: usize = 128;
 
-/// One value.
+/// One ASN.1 value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Value<'a> {
     pub(crate) tag: u8,
     pub(crate) content: &'a [u8],
-    /// With tag and length.
+    /// The whole encoding of the value, with its tag and length.
     pub(crate) raw: &'a [u8],
 }
 
@@ -69,7 +70,8 @@ impl<'a> Value<'a> {
 
     /// The values in a value with this tag.
     pub(crate) fn items(self, tag: u8) -> Option<Vec<Self>> {
-        let (mut items, mut rest) = (Vec::new(), self.of(tag)?);
+        let mut items = Vec::new();
+        let mut rest = self.of(tag)?;
         while !rest.is_empty() {
             let (item, after) = Self::split(rest)?;
             items.push(item);
@@ -78,7 +80,7 @@ impl<'a> Value<'a> {
         Some(items)
     }
 
-    /// The same, if there are exactly `N`.
+    /// Like [`Self::items`], but only if there are exactly `N` values.
     pub(crate) fn fields<const N: usize>(self, tag: u8) -> Option<[Self; N]> {
         self.items(tag)?.try_into().ok()
     }
@@ -156,17 +158,22 @@ pub(crate) fn dotted(content: &[u8]) -> Option<String> {
     if *content.last()? >= 0x80 || content.len() > OID_BYTES_MAX {
         return None;
     }
+
     let mut text = String::new();
-    for digits in content.split_inclusive(|it| *it < 0x80) {
-        let add = |sum: u128, it: &u8| Some(sum.checked_mul(128)? | u128::from(it & 0x7f));
-        let number = digits
-            .iter()
-            .try_fold(0, add)
-            .filter(|_| digits[0] != 0x80)?;
-        let top = (number / 40).min(2);
-        match text.is_empty() {
-            true => write!(text, "{top}.{}", number - 40 * top).ok()?,
-            false => write!(text, ".{number}").ok()?,
+    for digits in content.split_inclusive(|byte| *byte < 0x80) {
+        // DER forbids a leading zero digit.
+        if digits[0] == 0x80 {
+            return None;
+        }
+        let add = |sum: u128, byte: &u8| Some(sum.checked_mul(128)? | u128::from(byte & 0x7f));
+        let number = digits.iter().try_fold(0, add)?;
+
+        // The first number encodes two components.
+        if text.is_empty() {
+            let top = (number / 40).min(2);
+            write!(text, "{top}.{}", number - 40 * top).ok()?;
+        } else {
+            write!(text, ".{number}").ok()?;
         }
     }
     Some(text)
@@ -184,7 +191,9 @@ fn convert(bytes: &mut &[u8], depth: usize) -> Option<Vec<u8>> {
     if tag & CONSTRUCTED == 0 {
         return length.map(|_| wrap(tag, inner));
     }
-    let (depth, mut content) = (depth.checked_sub(1)?, Vec::new());
+
+    let depth = depth.checked_sub(1)?;
+    let mut content = Vec::new();
     loop {
         match (length, inner) {
             (Some(_), []) => break,
@@ -195,10 +204,12 @@ fn convert(bytes: &mut &[u8], depth: usize) -> Option<Vec<u8>> {
             _ => content.extend(convert(&mut inner, depth)?),
         }
     }
+
     let whole = wrap(tag, &content);
-    match tag == OCTETS | CONSTRUCTED {
-        true => Some(wrap(OCTETS, &joined(Value::parse(&whole)?)?)),
-        false => Some(whole),
+    if tag == OCTETS | CONSTRUCTED {
+        Some(wrap(OCTETS, &joined(Value::parse(&whole)?)?))
+    } else {
+        Some(whole)
     }
 }
 

@@ -32,7 +32,7 @@ pub enum CertificateError {
 pub(crate) enum DecryptError {
     #[error("is damaged or incomplete")]
     Damaged,
-    /// Corrupt bytes can look the same.
+    /// The password is wrong. Corrupt bytes can look the same.
     #[error("is not encrypted with the configured passphrase")]
     Password,
     #[error(
@@ -45,7 +45,7 @@ pub(crate) enum DecryptError {
 /// Why a keystore or truststore is unusable.
 #[derive(Debug, PartialEq, Eq, Error)]
 pub(crate) enum StoreError {
-    /// Incomplete, or in a format other than its first bytes indicate.
+    /// The file is incomplete, or in a format other than its first bytes indicate.
     #[error("{}", DecryptError::Damaged)]
     Damaged,
     #[error("has a different password, or needs one")]
@@ -54,7 +54,7 @@ pub(crate) enum StoreError {
     KeyPassword { alias: String },
     #[error("must be a JKS or PKCS12 file, but it is {0}")]
     Format(ForeignFormat),
-    /// Java may read it.
+    /// The file uses an algorithm that kraftd does not support. Java may read it.
     #[error("{}", DecryptError::Unsupported)]
     UnsupportedAlgorithm,
     #[error("is encrypted with a public key")]

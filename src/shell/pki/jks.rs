@@ -47,13 +47,18 @@ fn hash(password: &str, parts: &[&[u8]]) -> Vec<u8> {
     Sha1::digest(bytes).to_vec()
 }
 
-/// A key is masked with a chain of hashes that begins at a salt, and its own hash follows it.
+/// Decrypts a private key. It is masked with a chain of hashes that begins at a salt, and its own
+/// hash follows it.
 fn decrypt(encrypted: &[u8], password: &str) -> Option<Vec<u8>> {
     let [algorithm, bytes] = Value::parse(encrypted)?.fields(SEQUENCE)?;
-    algorithm.algorithm().filter(|it| it.0 == KEY_PROTECTOR)?;
+    algorithm
+        .algorithm()
+        .filter(|(id, _)| id == KEY_PROTECTOR)?;
     let (salt, rest) = bytes.of(OCTETS)?.split_at_checked(HASH_BYTES)?;
     let (masked, checksum) = rest.split_last_chunk::<HASH_BYTES>()?;
-    let (mut key, mut mask) = (Vec::new(), salt.to_vec());
+
+    let mut key = Vec::new();
+    let mut mask = salt.to_vec();
     for block in masked.chunks(HASH_BYTES) {
         mask = hash(password, &[&mask]);
         key.extend(block.iter().zip(&mask).map(|(byte, mask)| byte ^ mask));
@@ -89,9 +94,11 @@ impl<'a> Reader<'a> {
 
     /// The entries, and the encrypted bytes of each key.
     fn entries(&mut self) -> Option<(StoreContent, Vec<&'a [u8]>)> {
-        let (mut content, mut keys) = (StoreContent::default(), Vec::new());
         self.take(MAGIC.len())?;
-        let version = self.number(4).filter(|it| matches!(it, 1 | 2))?;
+        let version = self.number(4).filter(|version| matches!(version, 1 | 2))?;
+
+        let mut content = StoreContent::default();
+        let mut keys = Vec::new();
         for _ in 0..self.number(4)? {
             let kind = self.number(4)?;
             let alias = String::from_utf8_lossy(self.sized(2)?).into_owned();
@@ -100,8 +107,12 @@ impl<'a> Reader<'a> {
                 1 => {
                     keys.push(self.sized(4)?);
                     let chain = (0..self.number(4)?).map(|_| self.certificate(version));
-                    let (chain, key) = (chain.collect::<Option<_>>()?, None);
-                    content.keys.push(KeyEntry { alias, key, chain });
+                    let chain = chain.collect::<Option<_>>()?;
+                    content.keys.push(KeyEntry {
+                        alias,
+                        key: None,
+                        chain,
+                    });
                 }
                 2 => {
                     let certificate = self.certificate(version)?;

@@ -14,10 +14,11 @@ use sha1::Sha1;
 use super::der::{self, OCTETS, SEQUENCE, Value};
 use super::error::DecryptError;
 
-/// More rounds would block a start for too long, and a fuzzer would do little else.
+/// The most rounds of a key derivation. More would block a start for too long, and a fuzzer would
+/// do little else.
 const ITERATIONS_MAX: u32 = if cfg!(fuzzing) { 16 } else { 1_000_000 };
 
-/// The product of scrypt's three parameters, which stands for up to 1 GiB.
+/// The limit on the product of scrypt's three parameters. It stands for up to 1 GiB of memory.
 const SCRYPT_COST_MAX: u128 = 8 * ITERATIONS_MAX.next_power_of_two() as u128;
 
 /// What the key derivation of PKCS#12 is for.
@@ -25,7 +26,7 @@ const KEY: u8 = 1;
 const IV: u8 = 2;
 const MAC: u8 = 3;
 
-/// Takes a key, an IV and the encrypted bytes.
+/// A decryption function, which takes a key, an IV and the encrypted bytes.
 type Cipher = fn(&[u8], &[u8], &[u8]) -> Option<Vec<u8>>;
 
 /// Decrypts a PKCS#8 key.
@@ -57,11 +58,11 @@ pub(super) fn decrypt(
         "1.2.840.113549.1.12.1.6" => (decrypt_cbc::<rc2::Rc2>, 5),
         _ => return Err(DecryptError::Unsupported),
     };
+
     let [salt, rounds] = parameters.fields(SEQUENCE).ok_or(DecryptError::Damaged)?;
-    let (salt, rounds) = (
-        salt.of(OCTETS).ok_or(DecryptError::Damaged)?,
-        iterations(rounds)?,
-    );
+    let salt = salt.of(OCTETS).ok_or(DecryptError::Damaged)?;
+    let rounds = iterations(rounds)?;
+
     let plain = encodings(password).find_map(|password| {
         let derive = |purpose, length| derive::<Sha1>(&password, salt, rounds, purpose, length);
         der::from_ber(&cipher(&derive(KEY, key_bytes), &derive(IV, 8), bytes)?)
@@ -162,7 +163,7 @@ fn encodings(password: &str) -> impl Iterator<Item = Vec<u8>> {
         .chain(password.is_empty().then(Vec::new))
 }
 
-/// RFC 7292, appendix B.2.
+/// Derives `length` bytes from a password, as PKCS#12 specifies (RFC 7292, appendix B.2).
 fn derive<D: Digest + BlockSizeUser>(
     password: &[u8],
     salt: &[u8],
@@ -175,13 +176,16 @@ fn derive<D: Digest + BlockSizeUser>(
         let length = bytes.len().next_multiple_of(block);
         bytes.iter().copied().cycle().take(length).collect()
     };
-    let (mut input, mut output) = ([fill(salt), fill(password)].concat(), Vec::new());
+
+    let mut input = [fill(salt), fill(password)].concat();
+    let mut output = Vec::new();
     while output.len() < length {
         let mut hash = D::digest([&vec![purpose; block][..], &input].concat());
         for _ in 1..rounds {
             hash = D::digest(&hash);
         }
         output.extend_from_slice(&hash);
+
         let addend = fill(&hash);
         for number in input.chunks_mut(block) {
             let mut carry = 1;
@@ -191,6 +195,7 @@ fn derive<D: Digest + BlockSizeUser>(
             }
         }
     }
+
     output.truncate(length);
     output
 }

@@ -15,7 +15,8 @@ pub(super) struct Section<'a> {
 
 const DASHES: &str = "-----";
 
-/// Longer than every label in use, and shorter than the base64 of any private key.
+/// The longest label that an error shows. It is longer than every label in use, and shorter than
+/// the base64 of any private key.
 const LABEL_BYTES_MAX: usize = 40;
 
 /// A label for an error. If a BEGIN line lacks its closing dashes, the label extends over the body

@@ -31,7 +31,7 @@ struct Bag {
 struct Bags {
     keys: Vec<Bag>,
     certificates: Vec<Bag>,
-    /// Some were skipped for lack of a password.
+    /// Whether encrypted parts were skipped for lack of a password.
     is_incomplete: bool,
 }
 
@@ -45,21 +45,27 @@ pub(super) fn read(
     let store = der::from_ber(bytes).ok_or(StoreError::Damaged)?;
     let split = || {
         let [version, safe, mac] = Value::parse(&store)?.optional([INTEGER, SEQUENCE, SEQUENCE])?;
-        let (_, (kind, safe)) = (version?, typed(safe?)?);
-        Some((safe.of(OCTETS).filter(|_| kind == DATA)?, mac))
+        // The version must be present, but any value is accepted.
+        version?;
+        let (kind, safe) = typed(safe?)?;
+        if kind != DATA {
+            return None;
+        }
+        Some((safe.of(OCTETS)?, mac))
     };
     let (safe, mac) = split().ok_or(StoreError::Damaged)?;
     if let (Some(password), Some(mac)) = (password, mac) {
         passwords::check_mac(mac, safe, password)?;
     }
+
     let safe = der::from_ber(safe).ok_or(StoreError::Damaged)?;
-    let parts = Value::parse(&safe).and_then(|it| it.each(SEQUENCE, typed));
+    let parts = Value::parse(&safe).and_then(|value| value.each(SEQUENCE, typed));
     let mut bags = Bags::default();
     for (kind, content) in parts.ok_or(StoreError::Damaged)? {
         match (kind.as_str(), password) {
             (DATA, _) => {
                 let part = content.of(OCTETS).and_then(der::from_ber);
-                part.and_then(|it| bags.add(&it))
+                part.and_then(|part| bags.add(&part))
                     .ok_or(StoreError::Damaged)?;
             }
             (ENCRYPTED_DATA, Some(password)) => {
@@ -71,6 +77,7 @@ pub(super) fn read(
             _ => return Err(StoreError::PublicKeyEncryption),
         }
     }
+
     if bags.is_incomplete && bags.certificates.is_empty() {
         return Err(StoreError::Password);
     }
@@ -95,11 +102,13 @@ impl Bags {
     fn add(&mut self, part: &[u8]) -> Option<()> {
         for item in Value::parse(part)?.items(SEQUENCE)? {
             let [kind, content, attributes] = item.optional([OID, 0xa0, SET])?;
-            let (kind, content) = (kind?.oid()?, Value::parse(content?.content)?);
+            let kind = kind?.oid()?;
+            let content = Value::parse(content?.content)?;
+
             let mut bag = Bag::default();
-            for attribute in attributes.map_or(Some(Vec::new()), |it| it.items(SET))? {
+            for attribute in attributes.map_or(Some(Vec::new()), |value| value.items(SET))? {
                 let [kind, values] = attribute.fields(SEQUENCE)?;
-                let value = values.items(SET)?.first().map(|it| it.content);
+                let value = values.items(SET)?.first().map(|value| value.content);
                 match kind.oid()?.as_str() {
                     NAME => bag.name = value.and_then(utf16),
                     KEY_ID => bag.id = value.map(<[u8]>::to_vec),
@@ -107,13 +116,15 @@ impl Bags {
                     _ => {}
                 }
             }
+
             match kind.as_str() {
                 CERTIFICATE => {
                     bag.value = typed(content)?.1.content.to_vec();
                     self.certificates.push(bag);
                 }
                 PLAIN_KEY | SHROUDED_KEY => {
-                    (bag.value, bag.is_encrypted) = (content.raw.to_vec(), kind == SHROUDED_KEY);
+                    bag.value = content.raw.to_vec();
+                    bag.is_encrypted = kind == SHROUDED_KEY;
                     self.keys.push(bag);
                 }
                 _ => {}
@@ -126,7 +137,8 @@ impl Bags {
         let alias = |bag: &Bag, at: usize| bag.name.clone().unwrap_or_else(|| (at + 1).to_string());
         let mut content = StoreContent::default();
         let readable = self.certificates.iter();
-        let readable = Vec::from_iter(readable.filter_map(|it| Certificate::parse(&it.value).ok()));
+        let readable =
+            Vec::from_iter(readable.filter_map(|bag| Certificate::parse(&bag.value).ok()));
         for (at, bag) in self.keys.iter().enumerate() {
             let alias = alias(bag, at);
             let key = match (bag.is_encrypted, key_password) {
@@ -137,11 +149,13 @@ impl Bags {
             let chain = self.chain(bag, &readable);
             content.keys.push(KeyEntry { alias, key, chain });
         }
+
         // As in Java, a later entry replaces one with the same alias.
         let mut trusted = indexmap::IndexMap::new();
         let certificates = self.certificates.iter().enumerate();
         for (at, bag) in certificates.filter(|(_, bag)| bag.is_trusted) {
-            let (alias, certificate) = (alias(bag, at), bag.value.clone().into());
+            let alias = alias(bag, at);
+            let certificate = bag.value.clone().into();
             trusted.insert(alias.to_lowercase(), TrustedEntry { alias, certificate });
         }
         content.trusted = trusted.into_values().collect();
@@ -153,20 +167,28 @@ impl Bags {
     fn chain(&self, key: &Bag, all: &[Certificate<'_>]) -> Vec<CertificateDer<'static>> {
         let bags = || self.certificates.iter();
         let name = |bag: &Bag| bag.name.as_deref().map(str::to_lowercase);
-        let own = bags().find(|it| key.id.is_some() && it.id == key.id);
-        let own = own.or_else(|| bags().find(|it| key.name.is_some() && name(it) == name(key)));
+        let key_bag = bags().find(|bag| key.id.is_some() && bag.id == key.id);
+        let key_bag =
+            key_bag.or_else(|| bags().find(|bag| key.name.is_some() && name(bag) == name(key)));
         let is_only = key.id.is_none() && self.keys.len() == 1;
-        let own = own.or_else(|| bags().next().filter(|_| is_only));
+        let key_bag = if is_only {
+            key_bag.or_else(|| bags().next())
+        } else {
+            key_bag
+        };
+
         // The own certificate is in the chain even if it is malformed, so that a finding says why.
-        let mut chain = Vec::from_iter(own.map(|it| CertificateDer::from(it.value.clone())));
-        let mut next = own.and_then(|own| all.iter().find(|it| it.raw == own.value));
+        let mut chain = Vec::from_iter(key_bag.map(|bag| CertificateDer::from(bag.value.clone())));
+        let mut next =
+            key_bag.and_then(|key_bag| all.iter().find(|candidate| candidate.raw == key_bag.value));
         while let Some(last) = next {
-            let issuers = all.iter().filter(|it| {
-                it.subject == last.issuer && chain.iter().all(|known| known.as_ref() != it.raw)
+            let issuers = all.iter().filter(|candidate| {
+                candidate.subject == last.issuer
+                    && chain.iter().all(|known| known.as_ref() != candidate.raw)
             });
-            next = issuers.min_by_key(|it| !last.names_issuer(it));
-            next = next.filter(|it| !last.is_self_issued() || last.names_issuer(it));
-            chain.extend(next.map(|it| it.raw.to_vec().into()));
+            next = issuers.min_by_key(|candidate| !last.names_issuer(candidate));
+            next = next.filter(|candidate| !last.is_self_issued() || last.names_issuer(candidate));
+            chain.extend(next.map(|candidate| candidate.raw.to_vec().into()));
         }
         chain
     }

@@ -27,14 +27,14 @@ pub(crate) struct Extensions<'a> {
     /// The first eight bits of keyUsage.
     pub(crate) key_usage: Option<u8>,
     pub(crate) netscape_type: Option<u8>,
-    /// extendedKeyUsage.
+    /// The purposes in extendedKeyUsage.
     pub(crate) purposes: Option<Vec<String>>,
-    /// subjectAltName.
+    /// The names in subjectAltName.
     pub(crate) names: Vec<GeneralName<'a>>,
     pub(super) has_critical_names: bool,
     pub(crate) is_ca: bool,
     pub(crate) path_length: Option<u32>,
-    /// The permitted and the excluded names.
+    /// The permitted and the excluded names in nameConstraints.
     pub(crate) constraints: Option<[Vec<GeneralName<'a>>; 2]>,
     pub(crate) policies: Vec<String>,
     pub(crate) has_critical_qualifier: bool,
@@ -86,10 +86,12 @@ impl<'a> Extensions<'a> {
         Ok(extensions)
     }
 
-    /// Returns whether the extension is known, or `None` if it is malformed.
+    /// Adds one extension. Returns whether it is known, or `None` if it is malformed.
     fn add(&mut self, id: &str, is_critical: bool, value: Option<Value<'a>>) -> Option<bool> {
-        let flags = || value.filter(|it| it.tag == BITS)?.flags();
-        let count = |it: Option<Value<'_>>| it.map_or(Some(None), |it| it.count().map(Some));
+        let flags = || value.filter(|bits| bits.tag == BITS)?.flags();
+        let count =
+            |field: Option<Value<'_>>| field.map_or(Some(None), |field| field.count().map(Some));
+
         match id {
             KEY_ID => self.key_id = Some(value?.of(OCTETS)?),
             KEY_USAGE => self.key_usage = Some(flags()?),
@@ -100,13 +102,16 @@ impl<'a> Extensions<'a> {
                 if let Some(issuer) = issuer {
                     issuer.each(0xa1, GeneralName::read)?;
                 }
-                self.authority_key_id = key.map(|it| it.content);
-                self.authority_serial = serial.map(|it| it.content);
+                self.authority_key_id = key.map(|field| field.content);
+                self.authority_serial = serial.map(|field| field.content);
             }
             NAMES => {
                 let names = value?.each(SEQUENCE, GeneralName::read)?;
                 let is_valid = !names.is_empty() && names.iter().all(GeneralName::is_valid_name);
-                self.names = Some(names).filter(|_| is_valid || !is_critical)?;
+                if is_critical && !is_valid {
+                    return None;
+                }
+                self.names = names;
                 self.has_critical_names = is_critical;
             }
             BASIC_CONSTRAINTS => {
@@ -118,15 +123,19 @@ impl<'a> Extensions<'a> {
                 let [permitted, excluded] = value?.optional([0xa0, 0xa1])?.map(subtrees);
                 let both = [permitted?, excluded?];
                 let is_valid = both.iter().flatten().all(GeneralName::is_valid_constraint);
-                self.constraints = Some(Some(both).filter(|_| is_valid || !is_critical)?);
+                if is_critical && !is_valid {
+                    return None;
+                }
+                self.constraints = Some(both);
             }
             POLICIES => {
                 let policies = value?.each(SEQUENCE, policy)?;
-                self.has_critical_qualifier = is_critical && policies.iter().any(|it| it.1);
-                self.policies = policies.into_iter().map(|it| it.0).collect();
+                self.has_critical_qualifier =
+                    is_critical && policies.iter().any(|(_, has_qualifier)| *has_qualifier);
+                self.policies = policies.into_iter().map(|(id, _)| id).collect();
             }
             POLICY_MAPPINGS => {
-                let pair = |it: Value<'_>| it.each(SEQUENCE, Value::oid)?.try_into().ok();
+                let pair = |mapping: Value<'_>| mapping.each(SEQUENCE, Value::oid)?.try_into().ok();
                 self.policy_mappings = value?.each(SEQUENCE, pair)?;
             }
             POLICY_CONSTRAINTS => {
@@ -141,7 +150,8 @@ impl<'a> Extensions<'a> {
     }
 }
 
-/// Rejects a distance other than the default, as Java does.
+/// Reads the names of a list of name constraints. It rejects a distance other than the default, as
+/// Java does.
 fn subtrees(list: Option<Value<'_>>) -> Option<Vec<GeneralName<'_>>> {
     let Some(list) = list else {
         return Some(Vec::new());
@@ -150,7 +160,10 @@ fn subtrees(list: Option<Value<'_>>) -> Option<Vec<GeneralName<'_>>> {
         let fields = subtree.items(SEQUENCE)?;
         let (base, distances) = fields.split_first()?;
         let [minimum] = der::by_tags(distances, [0x80])?;
-        GeneralName::read(*base).filter(|_| minimum.is_none_or(|it| it.count() == Some(0)))
+        if minimum.is_some_and(|distance| distance.count() != Some(0)) {
+            return None;
+        }
+        GeneralName::read(*base)
     })
 }
 

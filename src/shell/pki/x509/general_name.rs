@@ -8,19 +8,20 @@ use crate::pki::der::{self, Value};
 
 #[derive(Clone, Debug)]
 pub(crate) enum GeneralName<'a> {
-    /// By the identifier of its type, such as the user principal name of Windows.
+    /// Another type of name, such as the user principal name of Windows, by the identifier of its
+    /// type.
     Other(String),
     Mail(&'a str),
     Host(&'a str),
     Directory(Name<'a>),
     Uri(&'a str),
-    /// In a constraint, a mask follows the address.
+    /// An IP address. In a constraint, a mask follows the address.
     Address(Vec<u8>),
     Registered(String),
 }
 
 impl<'a> GeneralName<'a> {
-    /// Rejects the addresses of X.400 and EDI, which kraftd does not understand.
+    /// Reads a name. It rejects the addresses of X.400 and EDI, which kraftd does not understand.
     pub(super) fn read(value: Value<'a>) -> Option<Self> {
         let text = || str::from_utf8(value.content).ok();
         Some(match value.tag {
@@ -49,7 +50,7 @@ impl<'a> GeneralName<'a> {
         }
     }
 
-    /// The same for a name in constraints.
+    /// Like [`Self::is_valid_name`], for a name in name constraints.
     pub(crate) fn is_valid_constraint(&self) -> bool {
         match self {
             Self::Mail(text) => is_mail(text),
@@ -67,7 +68,7 @@ impl<'a> GeneralName<'a> {
     }
 }
 
-/// As people write the name.
+/// Formats the name as people write it.
 impl fmt::Display for GeneralName<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -97,7 +98,8 @@ pub(super) fn is_standard_extension(id: &str) -> bool {
     arcs.iter().any(|it| id.starts_with(it))
 }
 
-/// Java's rule: labels of letters, digits and hyphens, which do not begin with a hyphen.
+/// Whether `text` is a host name by Java's rule: labels of letters, digits and hyphens, which do
+/// not begin with a hyphen.
 pub(crate) fn is_host_name(text: &str) -> bool {
     text.split('.').all(|label| {
         label.starts_with(|it: char| it.is_ascii_alphanumeric())
@@ -111,7 +113,7 @@ fn is_mail(text: &str) -> bool {
     !matches!(text.split_once('@').map_or(text, |it| it.1), "" | ".")
 }
 
-/// An absolute URI (RFC 2396) whose host has no dot at its end.
+/// Whether `text` is an absolute URI (RFC 2396) whose host has no dot at its end.
 fn is_uri(text: &str) -> bool {
     let consists_of = |text: &str, signs: &str| {
         let is_allowed = |it: char| it.is_ascii_alphanumeric() || signs.contains(it);

@@ -34,13 +34,13 @@ pub(crate) struct PublicKey<'a> {
 pub(crate) enum KeyType {
     Rsa {
         bits: usize,
-        /// Of the type RSASSA-PSS, which may restrict the signatures.
+        /// Whether the key has the type RSASSA-PSS, which may restrict the signatures.
         is_pss: bool,
         restriction: Option<Pss>,
     },
-    /// By its identifier in rustls.
+    /// A key with a fixed number of bytes, by the identifier of its type in rustls.
     Fixed(AlgorithmIdentifier),
-    /// By the identifier of the type or the curve. kraftd neither reads nor uses such a key.
+    /// A key that kraftd neither reads nor uses, by the identifier of its type or curve.
     Unknown(String),
 }
 
@@ -52,7 +52,9 @@ impl<'a> PublicKey<'a> {
 
     pub(super) fn read(value: Value<'a>) -> Option<Self> {
         let [algorithm, bytes] = value.fields(SEQUENCE)?;
-        let ((id, parameters), bytes) = (algorithm.algorithm()?, whole_bytes(bytes)?);
+        let (id, parameters) = algorithm.algorithm()?;
+        let bytes = whole_bytes(bytes)?;
+
         let kind = if id == RSA || id == PSS {
             KeyType::Rsa {
                 bits: rsa_bits(bytes)?,
@@ -60,20 +62,26 @@ impl<'a> PublicKey<'a> {
                 restriction: Algorithm::read(algorithm)?.pss,
             }
         } else {
-            let curve = parameters.and_then(Value::oid).filter(|_| id == EC);
+            let curve = if id == EC {
+                parameters.and_then(Value::oid)
+            } else {
+                None
+            };
             let name = curve.as_ref().unwrap_or(&id);
-            match FIXED.iter().enumerate().find(|(_, it)| it.0 == name) {
+            match FIXED.iter().enumerate().find(|(_, (oid, ..))| oid == name) {
                 // The first three are curves. Java reads only points that are not compressed.
                 Some((at, &(_, length, kind))) => {
-                    let is_valid = match at < 3 {
-                        true => curve.is_some() && bytes.starts_with(&[4]),
-                        false => parameters.is_none(),
+                    let is_valid = if at < 3 {
+                        curve.is_some() && bytes.starts_with(&[4])
+                    } else {
+                        parameters.is_none()
                     };
                     (is_valid && bytes.len() == length).then_some(KeyType::Fixed(kind))?
                 }
                 None => KeyType::Unknown(name.clone()),
             }
         };
+
         let raw = value.raw;
         Some(Self { raw, bytes, kind })
     }
@@ -82,11 +90,13 @@ impl<'a> PublicKey<'a> {
 /// The size of the modulus, within the limits of Java.
 fn rsa_bits(key: &[u8]) -> Option<usize> {
     let numbers = Value::parse(key)?.fields(SEQUENCE)?;
-    let [modulus, exponent] = numbers.map(|it| {
-        let bytes = it.of(INTEGER)?;
-        Some(&bytes[bytes.iter().position(|it| *it != 0)?..])
+    let [modulus, exponent] = numbers.map(|number| {
+        let bytes = number.of(INTEGER)?;
+        Some(&bytes[bytes.iter().position(|byte| *byte != 0)?..])
     });
-    let (modulus, exponent) = (modulus?, exponent?);
+    let modulus = modulus?;
+    let exponent = exponent?;
+
     let bits = 8 * modulus.len() - modulus[0].leading_zeros() as usize;
     let is_valid = exponent.len() <= 8 && !matches!(exponent, [1 | 2]);
     (is_valid && (512..=16_384).contains(&bits)).then_some(bits)
@@ -103,7 +113,8 @@ impl Algorithm {
     pub(super) fn read(value: Value<'_>) -> Option<Self> {
         let (id, parameters) = value.algorithm()?;
         let pss = match parameters {
-            Some(parameters) => Some(Pss::read(parameters).filter(|_| id == PSS)?),
+            Some(parameters) if id == PSS => Some(Pss::read(parameters)?),
+            Some(_) => return None,
             None => None,
         };
         Some(Self { id, pss })
@@ -129,23 +140,29 @@ pub(crate) struct Pss {
 impl Pss {
     fn read(value: Value<'_>) -> Option<Self> {
         let [hash, mask, salt, trailer] = value.optional([0xa0, 0xa1, 0xa2, 0xa3])?;
-        let number = |it: Value<'_>| Value::parse(it.content)?.number();
-        let sha = |it: Value<'_>| {
-            let (id, parameters) = it.algorithm()?;
+        let number = |field: Value<'_>| Value::parse(field.content)?.number();
+        let sha = |field: Value<'_>| {
+            let (id, parameters) = field.algorithm()?;
             let is_sha2 = matches!(
                 id.strip_prefix("2.16.840.1.101.3.4.2."),
                 Some("1" | "2" | "3" | "4")
             );
             (parameters.is_none() && (is_sha2 || id == SHA1)).then_some(id)
         };
-        let mask_hash = |it: Value<'_>| {
-            let (id, hash) = Value::parse(it.content)?.algorithm()?;
-            sha(hash.filter(|_| id == MGF1)?)
+        let mask_hash = |field: Value<'_>| {
+            let (id, hash) = Value::parse(field.content)?.algorithm()?;
+            if id != MGF1 {
+                return None;
+            }
+            sha(hash?)
         };
         let default = || Some(SHA1.to_owned());
-        trailer.map_or(Some(1), number).filter(|it| *it == 1)?;
+
+        trailer
+            .map_or(Some(1), number)
+            .filter(|number| *number == 1)?;
         Some(Self {
-            hash: hash.map_or_else(default, |it| sha(Value::parse(it.content)?))?,
+            hash: hash.map_or_else(default, |field| sha(Value::parse(field.content)?))?,
             mask_hash: mask.map_or_else(default, mask_hash)?,
             salt_bytes: salt.map_or(Some(20), number)?,
         })

@@ -30,12 +30,12 @@ pub(crate) struct Certificate<'a> {
     pub(crate) signed: &'a [u8],
     pub(crate) algorithm: Algorithm,
     pub(crate) signature: &'a [u8],
-    /// From 1 to 3.
+    /// The X.509 version, from 1 to 3.
     pub(crate) version: u32,
     pub(crate) serial: &'a [u8],
     pub(crate) issuer: Name<'a>,
     pub(crate) subject: Name<'a>,
-    /// The first and the last second.
+    /// The first and the last second in which the certificate is valid.
     pub(crate) starts: UnixTime,
     pub(crate) ends: UnixTime,
     pub(crate) key: PublicKey<'a>,
@@ -112,10 +112,15 @@ impl<'a> Certificate<'a> {
 
     /// Whether `issuer` fits the authorityKeyIdentifier, as far as both have ids.
     pub(crate) fn names_issuer(&self, issuer: &Certificate<'_>) -> bool {
-        let own = &self.extensions;
-        let ids = own.authority_key_id.zip(issuer.extensions.key_id);
-        let serial = own.authority_serial.filter(|_| issuer.version == 3);
-        ids.is_none_or(|(wanted, id)| wanted == id) && serial.is_none_or(|it| it == issuer.serial)
+        let extensions = &self.extensions;
+        let ids = extensions.authority_key_id.zip(issuer.extensions.key_id);
+        let serial = if issuer.version == 3 {
+            extensions.authority_serial
+        } else {
+            None
+        };
+        ids.is_none_or(|(wanted, id)| wanted == id)
+            && serial.is_none_or(|wanted| wanted == issuer.serial)
     }
 }
 

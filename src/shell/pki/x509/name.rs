@@ -28,22 +28,23 @@ const GENERAL: u8 = 27;
 const UNIVERSAL: u8 = 28;
 const BMP: u8 = 30;
 
-/// Whose text of a name counts.
+/// The JDK version whose way to write a distinguished name is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Naming {
-    /// Reads the bytes of every string as UTF-8.
+    /// JDK 17 reads the bytes of every string as UTF-8.
     Jdk17,
-    /// Reads a BMPString as UTF-16, and the other old strings as Latin-1.
+    /// JDK 25 reads a BMPString as UTF-16, and the other old strings as Latin-1.
     Jdk25,
 }
 
-/// A name. Two are equal only if Java treats them as equal. It is displayed as in JDK 25.
+/// A distinguished name. Two are equal only if Java treats them as equal. It is displayed as in JDK
+/// 25.
 #[derive(Clone, Debug)]
 pub(crate) struct Name<'a> {
     pub(crate) raw: &'a [u8],
     /// A text for each part, which is the same in equal names.
     pub(crate) canonical: Vec<String>,
-    /// The least specific part first. None is empty.
+    /// The parts of the name, the least specific one first. No part is empty.
     parts: Vec<Vec<Attribute<'a>>>,
 }
 
@@ -51,7 +52,7 @@ pub(crate) struct Name<'a> {
 struct Attribute<'a> {
     id: String,
     value: Value<'a>,
-    /// `None` if the value is no string.
+    /// The value as text; `None` if it is no string.
     text: Option<String>,
 }
 
@@ -62,8 +63,13 @@ impl<'a> Name<'a> {
     }
 
     pub(super) fn read(value: Value<'a>) -> Option<Self> {
-        let part = |it: Value<'a>| it.each(SET, Attribute::read).filter(|it| !it.is_empty());
-        let (parts, mut canonical) = (value.each(SEQUENCE, part)?, Vec::new());
+        let part = |set: Value<'a>| {
+            set.each(SET, Attribute::read)
+                .filter(|attributes| !attributes.is_empty())
+        };
+        let parts = value.each(SEQUENCE, part)?;
+
+        let mut canonical = Vec::new();
         for part in &parts {
             let mut values = Vec::from_iter(part.iter().map(Attribute::canonical));
             values.sort();
@@ -80,7 +86,7 @@ impl<'a> Name<'a> {
         self.parts.is_empty()
     }
 
-    /// The text for principals.
+    /// The name as the text from which a principal is derived.
     pub(crate) fn text(&self, naming: Naming) -> String {
         let parts = self.parts.iter().rev();
         let parts = parts.map(|all| Vec::from_iter(all.iter().map(|it| it.written(naming))));
@@ -112,7 +118,8 @@ impl fmt::Display for Name<'_> {
 }
 
 impl<'a> Attribute<'a> {
-    /// Rejects invalid Unicode. Java replaces it, which gives different subjects one principal.
+    /// Reads an attribute, and rejects invalid Unicode. Java replaces such bytes, which gives
+    /// different subjects one principal.
     fn read(pair: Value<'a>) -> Option<Self> {
         let [id, value] = pair.fields(SEQUENCE)?;
         let bytes = value.content;
@@ -141,7 +148,11 @@ impl<'a> Attribute<'a> {
     }
 
     fn written(&self, naming: Naming) -> String {
-        let text = self.text.as_ref().filter(|_| self.value.tag != UNIVERSAL);
+        let text = if self.value.tag == UNIVERSAL {
+            None
+        } else {
+            self.text.as_ref()
+        };
         match (self.keyword(), text, naming) {
             (Some(keyword), Some(text), Naming::Jdk25) => format!("{keyword}={}", escape(text)),
             (Some(keyword), Some(_), Naming::Jdk17) => {
@@ -160,7 +171,8 @@ impl<'a> Attribute<'a> {
         text
     }
 
-    /// Java compares only UTF8String and PrintableString as texts, and only for named types.
+    /// The form in which attributes are compared. Java compares only UTF8String and PrintableString
+    /// as texts, and only for named types.
     fn canonical(&self) -> String {
         match (self.keyword(), &self.text, self.value.tag) {
             (Some(keyword), Some(text), UTF8 | PRINTABLE) => {
@@ -205,7 +217,7 @@ pub(crate) fn utf16(bytes: &[u8]) -> Option<String> {
     .ok()
 }
 
-/// Without the differences that Java ignores: case and runs of spaces.
+/// Removes the differences between names that Java ignores: case and runs of spaces.
 pub(crate) fn fold(name: &str) -> String {
     let text = name.to_uppercase().to_lowercase();
     let words = text.split(' ').filter(|it| !it.is_empty());

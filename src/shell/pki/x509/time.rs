@@ -22,8 +22,8 @@ fn take(rest: &mut &[u8], limit: i8) -> Option<i8> {
     })
 }
 
-/// As in Java, the seconds are optional, and a fraction and an offset are allowed. Times before
-/// 1970 become its start.
+/// Reads a UTCTime or a GeneralizedTime. As in Java, the seconds are optional, and a fraction and
+/// an offset are allowed. Times before 1970 become its start.
 pub(super) fn read(value: Value<'_>) -> Option<UnixTime> {
     let rest = &mut &*value.content;
     let year = match (value.tag, i16::from(take(rest, 100)?)) {
@@ -32,12 +32,17 @@ pub(super) fn read(value: Value<'_>) -> Option<UnixTime> {
         (GENERALIZED_TIME, century) => 100 * century + i16::from(take(rest, 100)?),
         _ => return None,
     };
-    let (month, day) = (take(rest, 13)?, take(rest, 32)?);
-    let (hour, minute, second) = (take(rest, 24)?, take(rest, 60)?, take(rest, 60));
+    let month = take(rest, 13)?;
+    let day = take(rest, 32)?;
+
+    let hour = take(rest, 24)?;
+    let minute = take(rest, 60)?;
+    let second = take(rest, 60);
     if let (GENERALIZED_TIME, Some(_), [b'.', b'0'..=b'9', ..]) = (value.tag, second, *rest) {
-        let digits = rest[1..].iter().take_while(|it| it.is_ascii_digit());
+        let digits = rest[1..].iter().take_while(|byte| byte.is_ascii_digit());
         *rest = &rest[1 + digits.count()..];
     }
+
     let offset = match *rest {
         b"Z" => 0,
         [sign @ (b'+' | b'-'), digits @ ..] if digits.len() == 4 => {
@@ -47,6 +52,7 @@ pub(super) fn read(value: Value<'_>) -> Option<UnixTime> {
         }
         _ => return None,
     };
+
     let time = DateTime::new(year, month, day, hour, minute, second.unwrap_or(0), 0).ok()?;
     let since = time.duration_since(DateTime::constant(1970, 1, 1, 0, 0, 0, 0));
     let seconds = u64::try_from(since.as_secs() - offset).unwrap_or_default();
