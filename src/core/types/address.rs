@@ -7,7 +7,7 @@ use std::fmt;
 pub struct HostPort {
     /// A name or an address; IPv6 without brackets.
     pub host: String,
-    /// The port.
+    /// The TCP port.
     pub port: u16,
 }
 
@@ -23,7 +23,7 @@ impl HostPort {
     }
 }
 
-/// `host:port`, with brackets around an IPv6 address.
+/// Formats the address as `host:port`, with brackets around an IPv6 address.
 impl fmt::Display for HostPort {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.host.contains(':') {

@@ -11,7 +11,7 @@ pub struct BrokerNote {
     pub note: Note,
 }
 
-/// Its `Display` is for people. No reader parses that text.
+/// The content of a [`BrokerNote`]. Its `Display` is for people, and no reader parses that text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Note {
     /// A kind without further data. The sentence is empty if the kind needs none.
@@ -27,7 +27,7 @@ pub enum Note {
         index: PartitionId,
         numbers: String,
     },
-    /// See [`Diagnosis`].
+    /// The broker is sick; see [`Diagnosis`].
     Sick {
         illness: Illness,
         peers: Vec<NodeId>,
@@ -41,10 +41,12 @@ impl BrokerNote {
     }
 
     pub fn setting(key: &str, value: &str) -> Self {
-        let (key, value) = (key.to_owned(), value.to_owned());
         Self {
             broker: NodeId::NONE,
-            note: Note::Setting { key, value },
+            note: Note::Setting {
+                key: key.to_owned(),
+                value: value.to_owned(),
+            },
         }
     }
 
@@ -75,24 +77,25 @@ impl fmt::Display for Note {
     }
 }
 
-/// The numbers are those on the wire.
+/// The kind of a note about a broker. The numbers are those on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoteKind {
     /// The shutdown guard holds the broker back.
     Delayed = 0,
     /// The broker is active, but no recent heartbeat shows that its registered process runs.
     Absent = 1,
-    /// The controller keeps refusing its registration. Only kraftd 0.2.0 sends this kind.
+    /// The controller keeps refusing the broker's registration. Only kraftd 0.2.0 sends this kind.
     Refused = 2,
-    /// The controller reaches none of its listeners; the sentence is the last address.
+    /// The controller reaches none of the broker's listeners; the sentence is the last address.
     Unwatched = 3,
     /// The controller keeps replicas on a new disk of the broker from leading.
     NewDisk = 4,
-    /// Of no broker: a value in the file of the controller.
+    /// A value in the controller's static config. This note is about no broker.
     Setting = 5,
     /// The broker is Java's choice for partitions that wait for a comparison of their logs.
     Comparing = 6,
-    /// The same for partitions whose replica on the broker's new disk is kept from leading.
+    /// Like [`Self::Comparing`], for partitions whose replica on the broker's new disk is kept from
+    /// leading.
     ComparedOnHold = 7,
     /// The broker has no listener for the controller's queries. The sentence is the configured
     /// name, if there is one.
@@ -103,7 +106,7 @@ pub enum NoteKind {
     QueryDenied = 10,
     /// The controller's queries keep failing, for this reason.
     QueryFailed = 11,
-    /// See [`Diagnosis::note`].
+    /// The broker is sick; see [`Diagnosis::note`].
     Sick = 12,
     /// The controller's login lacks the right with which the broker proves its id.
     Unidentified = 13,
@@ -122,7 +125,7 @@ pub enum NoteKind {
 }
 
 impl NoteKind {
-    /// `None` for a kind of a later release.
+    /// The kind with this number; `None` for a kind of a later release.
     pub fn of(number: i8) -> Option<Self> {
         let all = [
             Self::Delayed,
@@ -154,7 +157,7 @@ impl NoteKind {
 pub enum Illness {
     /// The broker stalls as a follower, copies nothing and applies no metadata.
     Hung,
-    /// All its followers stall, although they work.
+    /// All followers of the broker stall, although they work.
     Unreachable,
     /// The broker stalls as a follower, while others advance.
     Lagging,
@@ -199,15 +202,17 @@ pub struct Diagnosis {
 }
 
 impl Diagnosis {
-    /// All notes must fit into a node's own view.
+    /// The most peers in one note, because all notes must fit into a node's local status.
     const PEERS_MAX: usize = 50;
 
     pub fn note(&self) -> BrokerNote {
-        let (broker, illness) = (self.broker, self.illness);
         let peers = Vec::from_iter(self.peers.iter().take(Self::PEERS_MAX).copied());
         BrokerNote {
-            broker,
-            note: Note::Sick { illness, peers },
+            broker: self.broker,
+            note: Note::Sick {
+                illness: self.illness,
+                peers,
+            },
         }
     }
 

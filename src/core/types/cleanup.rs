@@ -35,22 +35,23 @@ pub struct Cleanup {
 }
 
 impl Cleanup {
-    /// From the values that a topic sets. A search by time in a tiered topic can wait for the
+    /// Reads the configs that a topic sets. A search by time in a tiered topic can wait for the
     /// remote storage, so no message of such a topic counts as expired.
     pub fn of_topic<'a>(value: impl Fn(&str) -> Option<&'a str>) -> Self {
         let is_tiered = value("remote.storage.enable")
             .is_some_and(|text| text.trim().eq_ignore_ascii_case("true"));
         Self {
             policy: value("cleanup.policy").map(Policy::of),
-            retention_ms: match is_tiered {
-                true => Some(FOREVER),
-                false => value("retention.ms").map(|text| milliseconds(text, 1)),
+            retention_ms: if is_tiered {
+                Some(FOREVER)
+            } else {
+                value("retention.ms").map(|text| milliseconds(text, 1))
             },
             is_tiered,
         }
     }
 
-    /// From a broker's values of [`BROKER_KEYS`].
+    /// Reads a broker's values of [`BROKER_KEYS`].
     pub fn of_broker<'a>(value: impl Fn(&str) -> Option<&'a str>) -> Self {
         let units = [
             (RETENTION_MS, 1),

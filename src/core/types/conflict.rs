@@ -48,8 +48,9 @@ pub struct Member {
 }
 
 impl HaltScope {
-    /// A broker sets its unknown partitions aside when it starts. So the stop of the quorum saves
-    /// nothing once all `holders` of replicas in the stopped history have started in the other one.
+    /// Decides which voters halt. A broker sets its unknown partitions aside when it starts. So the
+    /// stop of the quorum saves nothing once all `holders` of replicas in the stopped history have
+    /// started in the other one.
     pub fn decide(holders: &[Registration], members: Option<&[Member]>) -> Self {
         let of_holder = |holder: &Registration| {
             let Some(members) = members else {
@@ -109,7 +110,7 @@ impl fmt::Display for HistoryConflict {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Choice {
     pub node: NodeId,
-    /// See [`HistoryConflict::found`].
+    /// The time that names the incident; see [`HistoryConflict::found`].
     pub found: Timestamp,
 }
 
@@ -129,7 +130,8 @@ impl FromStr for Choice {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let choice = text.split_once('@').and_then(|(node, found)| {
-            let (node, found) = (NodeId(node.parse().ok()?), Timestamp(found.parse().ok()?));
+            let node = NodeId(node.parse().ok()?);
+            let found = Timestamp(found.parse().ok()?);
             Some(Self { node, found })
         });
         choice.ok_or("use a value that `kraftd quorum` prints, such as 1@1798166400123")

@@ -11,11 +11,11 @@ use super::proof::{Open, Pair, prove};
 pub struct Damage {
     /// The offsets that the other replica truncates.
     pub dropped: Range<i64>,
-    /// The offsets that it deletes, because the leader's log starts later.
+    /// The offsets that the other replica deletes, because the leader's log starts later.
     pub trimmed: Range<i64>,
-    /// The offsets that it has deleted, and that consumers can read again.
+    /// The offsets that the other replica has deleted, and that consumers can read again.
     pub revived: Range<i64>,
-    /// Otherwise the answers do not show where the logs part. `dropped` is then empty if the epochs
+    /// Whether the answers show where the logs diverge. If not, `dropped` is empty if the epochs
     /// show no difference, and else the whole log.
     pub is_compared: bool,
     /// The elected replica has a hole, at unknown offsets. `dropped` is then the whole log.
@@ -23,7 +23,7 @@ pub struct Damage {
 }
 
 impl Damage {
-    /// Any message of `log` may be lost, because it cannot be compared with the leader's.
+    /// The damage if `log` cannot be compared with the leader's: any of its messages may be lost.
     #[must_use]
     pub const fn of_whole_log(log: &LogEnd) -> Self {
         Self {
@@ -36,7 +36,8 @@ impl Damage {
     }
 }
 
-/// `None` if `rival` equals `choice`, or replaces it in an unclean election.
+/// What the election of `rival` does to the log of `choice`. `None` if `rival` equals `choice`, or
+/// replaces it in an unclean election.
 ///
 /// # Errors
 /// A fact is missing.
@@ -50,11 +51,13 @@ pub fn damage(rival: &LogEnd, choice: &LogEnd) -> Result<Option<Damage>, Open> {
     if prove(rival, choice, true)?.is_some() {
         return Ok(None);
     }
+
     let pair = Pair::new(rival, choice)?;
     let is_prefix = choice.end <= rival.end && pair.is_prefix()?;
-    let shared_end = match is_prefix {
-        true => Some(choice.end),
-        false => pair.parting()?,
+    let shared_end = if is_prefix {
+        Some(choice.end)
+    } else {
+        pair.parting()?
     };
     let damage = Damage {
         dropped: shared_end.unwrap_or(choice.start).max(choice.start)..choice.end,
@@ -65,6 +68,7 @@ pub fn damage(rival: &LogEnd, choice: &LogEnd) -> Result<Option<Damage>, Open> {
             || shared_end.is_some_and(|end| end < choice.end),
         has_hole: false,
     };
+
     let ranges = [&damage.dropped, &damage.trimmed, &damage.revived];
     let is_equal = rival.end == choice.end && ranges.into_iter().all(Range::is_empty);
     Ok((!is_equal).then_some(damage))

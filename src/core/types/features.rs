@@ -45,7 +45,7 @@ const fn row(release: &'static str, name: &'static str, metadata_changed: bool) 
     }
 }
 
-/// Row n is level n + 1.
+/// The table of all levels. Row n describes level n + 1.
 const LEVELS: [Level; 34] = [
     row("3.0", "3.0-IV1", true),
     row("3.1", "3.1-IV0", false),
@@ -158,7 +158,7 @@ impl MetadataVersion {
             })
     }
 
-    /// The number.
+    /// The number of the level.
     #[must_use]
     pub const fn level(self) -> i16 {
         self.0
@@ -203,7 +203,8 @@ impl MetadataVersion {
     /// True if records changed between the two levels, so that a downgrade loses metadata.
     #[must_use]
     pub fn metadata_changed_between(self, other: Self) -> bool {
-        let (low, high) = (self.min(other), self.max(other));
+        let low = self.min(other);
+        let high = self.max(other);
         (low.0 + 1..=high.0).any(|level| Self(level).did_metadata_change())
     }
 
@@ -211,80 +212,81 @@ impl MetadataVersion {
         self.0 >= level.0
     }
 
-    /// NoOp records keep the commit offset moving (KIP-835).
+    /// Whether NoOp records keep the commit offset moving (KIP-835).
     #[must_use]
     pub const fn supports_no_op(self) -> bool {
         self.at_least(V3_3_IV1)
     }
 
-    /// Broker registrations say whether they migrate from ZooKeeper (KIP-866).
+    /// Whether broker registrations say if they migrate from ZooKeeper (KIP-866).
     #[must_use]
     pub const fn supports_migration(self) -> bool {
         self.at_least(V3_4_IV0)
     }
 
-    /// SCRAM credentials have records (KIP-900).
+    /// Whether SCRAM credentials have records (KIP-900).
     #[must_use]
     pub const fn supports_scram(self) -> bool {
         self.at_least(V3_5_IV2)
     }
 
-    /// A shrunk ISR alone increments the leader epoch; later levels do not need it (KAFKA-15021).
+    /// Whether a shrunk ISR alone increments the leader epoch. Later levels do not need that
+    /// (KAFKA-15021).
     #[must_use]
     pub const fn bumps_leader_epoch_on_isr_shrink(self) -> bool {
         !self.at_least(V3_6_IV0)
     }
 
-    /// Records can be grouped into metadata transactions (KIP-868).
+    /// Whether records can be grouped into metadata transactions (KIP-868).
     #[must_use]
     pub const fn supports_transactions(self) -> bool {
         self.at_least(V3_6_IV1)
     }
 
-    /// Delegation tokens have records.
+    /// Whether delegation tokens have records.
     #[must_use]
     pub const fn supports_delegation_tokens(self) -> bool {
         self.at_least(V3_6_IV2)
     }
 
-    /// Controllers register (KIP-919).
+    /// Whether controllers register (KIP-919).
     #[must_use]
     pub const fn controller_registration(self) -> bool {
         self.at_least(V3_7_IV0)
     }
 
-    /// Replicas have log directories (KIP-858).
+    /// Whether replicas have log directories (KIP-858).
     #[must_use]
     pub const fn directory_assignment(self) -> bool {
         self.at_least(V3_7_IV2)
     }
 
-    /// A controller of Kafka 3.9 can run at this level.
+    /// Whether a controller of Kafka 3.9 can run at this level.
     #[must_use]
     pub const fn is_of_kafka_3(self) -> bool {
         !self.at_least(V4_0_IV0)
     }
 
-    /// Partition records contain eligible leader replicas, and the feature may be enabled
+    /// Whether partition records contain eligible leader replicas, and the feature may be enabled
     /// (KIP-966).
     #[must_use]
     pub const fn is_elr_supported(self) -> bool {
         self.at_least(V4_0_IV1)
     }
 
-    /// Log directories can be cordoned (KIP-1066).
+    /// Whether log directories can be cordoned (KIP-1066).
     #[must_use]
     pub const fn cordoned_log_dirs(self) -> bool {
         self.at_least(V4_3_IV0)
     }
 
-    /// An ACL's host can be a range of addresses.
+    /// Whether an ACL's host can be a range of addresses.
     #[must_use]
     pub const fn cidr_acls(self) -> bool {
         self.at_least(V4_4_IV1)
     }
 
-    /// Controllers can be unregistered.
+    /// Whether controllers can be unregistered.
     #[must_use]
     pub const fn controller_unregistration(self) -> bool {
         self.at_least(V4_4_IV2)

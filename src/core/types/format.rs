@@ -11,7 +11,7 @@ pub const UNITS: [(u64, &str); 4] = [
     (1_000, "s"),
 ];
 
-/// The names in one sentence, and the commands of one finding.
+/// The most names in one sentence, and the most commands in one finding.
 pub const EXAMPLES_MAX: usize = 5;
 
 /// A whole number with thousands separators.
@@ -65,7 +65,11 @@ pub fn span(ms: u64) -> String {
 
 /// A configured time in a larger unit, if that is exact.
 pub fn as_duration(key: &str, value: &str) -> Option<String> {
-    let ms: u64 = value.parse().ok().filter(|_| key.ends_with(".ms"))?;
+    if !key.ends_with(".ms") {
+        return None;
+    }
+
+    let ms: u64 = value.parse().ok()?;
     let mut units = UNITS.iter();
     let (size, unit) = units.find(|(size, _)| ms > 0 && ms.is_multiple_of(*size))?;
     Some(format!("{} {unit}", number(ms / size)))

@@ -146,7 +146,7 @@ pub struct OffsetAndEpoch {
     pub epoch: Epoch,
 }
 
-/// As in the name of a snapshot file, without the leading zeros.
+/// Formats the id as in the name of a snapshot file, without the leading zeros.
 impl fmt::Display for OffsetAndEpoch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.offset, self.epoch)
@@ -166,7 +166,7 @@ impl OffsetAndEpoch {
 /// holds its log. A nil directory id means "unknown" and matches any (static quorums).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplicaKey {
-    /// The node.
+    /// The id of the node.
     pub id: NodeId,
     /// The directory's id, nil when not known.
     pub directory: Uuid,

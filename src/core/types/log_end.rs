@@ -31,7 +31,8 @@ pub struct Details {
     /// The records below this offset are known as committed. After a crash, the value is some
     /// seconds old.
     pub watermark: i64,
-    /// Also true if the topic's `cleanup.policy` is unknown.
+    /// Whether the log may be compacted. It is also true if the topic's `cleanup.policy` is
+    /// unknown.
     pub may_be_compacted: bool,
     pub epoch_ends: Vec<EpochEnd>,
     /// All messages below this offset are older than the retention time.
@@ -79,7 +80,7 @@ pub struct EpochEnd {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Question {
     Details,
-    /// Of an epoch below the last one.
+    /// Where this leader epoch ends. It is an epoch below the last one.
     EpochEnd(i32),
     FirstRetained,
     Search(TimeSearch),
@@ -114,7 +115,7 @@ impl LogEnd {
         self.start < self.end
     }
 
-    /// `None` without records or without details.
+    /// The leader epoch of the last record; `None` without records or without details.
     #[must_use]
     pub fn last_epoch(&self) -> Option<i32> {
         self.details.as_ref()?.last_epoch
@@ -163,10 +164,11 @@ pub struct QueriedPartition {
     pub topic: Arc<str>,
     pub topic_id: Uuid,
     pub index: PartitionId,
-    /// A broker answers only while it knows exactly this epoch. If the epoch has no leader, the log
-    /// cannot grow before the next one.
+    /// The partition's leader epoch. A broker answers only while it knows exactly this epoch. If
+    /// the epoch has no leader, the log cannot grow before the next one.
     pub leader_epoch: i32,
-    /// Without questions, the answer has no [`Details`], and does not check the topic id.
+    /// What to read beyond the offsets. Without questions, the answer has no [`Details`], and does
+    /// not check the topic id.
     pub questions: Option<Box<Questions>>,
 }
 
@@ -188,10 +190,10 @@ pub struct LogQuery {
     pub epoch: BrokerEpoch,
     pub host: String,
     pub port: u16,
-    /// Of that listener, as in the broker's registration.
+    /// The security protocol of the listener, as in the broker's registration.
     pub security_protocol: i16,
     pub wanted: Wanted,
-    /// The partitions of one topic are adjacent.
+    /// The partitions to read. Those of one topic are adjacent.
     pub partitions: Vec<QueriedPartition>,
 }
 
@@ -246,12 +248,14 @@ impl fmt::Display for QueryFailure {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Responder {
     Broker(NodeId),
-    /// It has denied the expected id, without naming its own.
+    /// The broker has denied the expected id, without naming its own.
     Other,
     Unproven,
 }
 
 impl Responder {
+    /// Checks that the responder is the `expected` broker.
+    ///
     /// # Errors
     /// The answers on this connection are no evidence about `expected`.
     pub fn check(self, expected: NodeId) -> Result<(), QueryFailure> {

@@ -1,6 +1,6 @@
 //! A number with its noun, for messages.
 
-/// `1 batch`, `2 batches`: for nouns with a regular plural.
+/// A number with a noun that has a regular plural: `1 batch`, `2 batches`.
 #[must_use]
 pub fn counted(count: impl ToString, noun: &str) -> String {
     let count = count.to_string();

@@ -5,11 +5,11 @@ use std::fmt;
 /// The authenticated identity of a client, or the one that a forwarding broker sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Principal {
-    /// `User` almost always.
+    /// The type of the principal, which is almost always `User`.
     pub kind: String,
-    /// The name.
+    /// The name of the principal, without its type.
     pub name: String,
-    /// Whether it authenticated with a delegation token (KIP-48).
+    /// Whether the client authenticated with a delegation token (KIP-48).
     pub token_authenticated: bool,
 }
 

@@ -13,7 +13,8 @@ use std::ops::Range;
 
 use super::log_end::{Details, EpochEnd, LogEnd, Question};
 
-/// Two logs that have not met after so many epochs of each count as unrelated.
+/// How many epochs of each log are compared at most. Two logs that have not met by then count as
+/// unrelated.
 const EPOCHS_MAX: usize = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -162,7 +163,8 @@ impl<'a> Pair<'a> {
 
     /// Whether the logs are equal wherever both have records. The rival is not the shorter one.
     pub(super) fn is_prefix(&self) -> Result<bool, Open> {
-        let (rival, choice) = (self.rival, self.choice);
+        let rival = self.rival;
+        let choice = self.choice;
         if !choice.log.has_records() || rival.log.start >= choice.log.end {
             return Ok(true);
         }
@@ -172,6 +174,7 @@ impl<'a> Pair<'a> {
         if rival.details.last_epoch == Some(last) {
             return Ok(true);
         }
+
         // A follower that has copied a compacted log lets each epoch end at the first surviving
         // record of the next one. And a broker confirms any epoch below its first one.
         let knows_epoch = rival.details.first_epoch.is_some_and(|first| first <= last);
@@ -183,10 +186,12 @@ impl<'a> Pair<'a> {
     }
 
     fn is_outdated(&self) -> Result<bool, Open> {
-        let (rival, choice) = (self.rival, self.choice);
+        let rival = self.rival;
+        let choice = self.choice;
         if rival.details.last_epoch < choice.details.last_epoch {
             return Ok(false);
         }
+
         Ok(self.parting()?.is_some_and(|parting| {
             let has_committed =
                 |side: Side<'_>| side.details.watermark > parting.max(side.log.start);
@@ -197,9 +202,13 @@ impl<'a> Pair<'a> {
     /// Whether all committed records of the rival may be shared after all. A follower of a
     /// compacted log can miss a whole epoch, and the logs then seem to part before that epoch.
     fn may_hide_shared_epoch(&self) -> Result<bool, Open> {
-        let (rival, choice) = (self.rival, self.choice);
+        let rival = self.rival;
+        let choice = self.choice;
         let may_be_compacted = rival.details.may_be_compacted || choice.details.may_be_compacted;
-        let Some(last) = choice.details.last_epoch.filter(|_| may_be_compacted) else {
+        if !may_be_compacted {
+            return Ok(false);
+        }
+        let Some(last) = choice.details.last_epoch else {
             return Ok(false);
         };
 

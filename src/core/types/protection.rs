@@ -56,12 +56,12 @@ impl Protection {
         }
     }
 
-    /// Whether it only names a problem, and changes nothing.
+    /// Whether this protection only names a problem, and changes nothing.
     pub const fn is_report(self) -> bool {
         matches!(self, Self::SickReport | Self::OutageReport)
     }
 
-    /// Whether it is off unless the operator chooses it.
+    /// Whether this protection is off unless the operator chooses it.
     pub const fn is_optional(self) -> bool {
         matches!(
             self,
@@ -70,13 +70,14 @@ impl Protection {
     }
 }
 
-/// The worst first. The numbers are those on the wire.
+/// Whether a protection is in effect, the worst state first. The numbers are those on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Force {
     Off = 0,
     Unknown = 1,
     On = 2,
-    /// The operator has not chosen it: it is optional, or `kraftd.protections.enable` is false.
+    /// The operator has not chosen the protection: it is optional, or `kraftd.protections.enable`
+    /// is false.
     Unused = 3,
 }
 
@@ -93,9 +94,9 @@ impl Force {
 pub struct Standing {
     pub protection: Protection,
     pub force: Force,
-    /// A clause. If the protection is on, its limit or nothing.
+    /// Why the protection is not on, as a clause. If it is on, this is its limit or empty.
     pub reason: String,
-    /// Sentences, or nothing.
+    /// What turns the protection on, in whole sentences; may be empty.
     pub remedy: String,
 }
 
@@ -115,14 +116,15 @@ pub struct Terms(pub u64);
 #[derive(Clone, Debug)]
 pub struct Sample {
     pub partitions: Vec<QueriedPartition>,
-    /// For each of the partitions.
+    /// The terms of each of the sampled partitions.
     pub terms: Vec<Terms>,
     pub login: Terms,
     pub has_unlisted_topic: bool,
     pub is_cluster_unlisted: bool,
     /// The name of an unlisted topic, which need not exist.
     pub probe: Option<&'static str>,
-    /// `None` in a short trial, which leaves the permissions of the checks as they were.
+    /// The resources of the checks to try. `None` in a short trial, which leaves the permissions of
+    /// the checks as they were.
     pub check_resources: Option<CheckResources>,
     /// The last offset of the metadata with these ACLs.
     pub offset: Offset,
@@ -131,16 +133,16 @@ pub struct Sample {
 /// The resources on which only the controller's checks need a permission, and no protection does.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CheckResources {
-    /// `setting-diverged` needs DESCRIBE_CONFIGS on them.
+    /// The topics on which `setting-diverged` needs DESCRIBE_CONFIGS.
     pub topics: Vec<String>,
-    /// `coordinator-failed` needs DESCRIBE on it.
+    /// The group on which `coordinator-failed` needs DESCRIBE.
     pub group: Option<&'static str>,
 }
 
 /// What a controller has found by trying one broker. `None` was not tried, or got no answer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trial {
-    /// Whether any of its listeners accepts a connection.
+    /// Whether any of the broker's listeners accepts a connection.
     pub has_open_port: Option<bool>,
     pub obstacle: Option<Obstacle>,
     /// The login has worked, but the broker leads no partition to try.
@@ -155,7 +157,8 @@ pub struct Trial {
     pub shows_settings: Option<bool>,
     /// Those of [`Sample::check_resources`] that the broker has denied.
     pub denied_to_checks: Option<CheckResources>,
-    /// Whether it denies a resource that no ACL matches: `allow.everyone.if.no.acl.found` is off.
+    /// Whether the broker denies a resource that no ACL matches: `allow.everyone.if.no.acl.found`
+    /// is off.
     pub denies_unlisted: Option<bool>,
     /// The query of the disks got no answer. Each such query blocks a thread of the broker.
     pub has_hung: bool,
@@ -166,7 +169,7 @@ pub struct Trial {
 pub enum Obstacle {
     NoListener,
     Query(QueryFailure),
-    /// On these topics.
+    /// The controller's principal lacks DESCRIBE on these topics.
     NoDescribe(Vec<String>),
     NoRead(Vec<String>),
 }

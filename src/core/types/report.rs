@@ -59,14 +59,14 @@ pub struct OwnFinding {
 /// How far a refused client has come. The numbers are those on the wire.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stage {
-    /// The TLS handshake, the protocol, or a limit.
+    /// The client has failed at the TLS handshake, at the protocol, or at a limit.
     #[default]
     Connection = 0,
     Login = 1,
     Authorization = 2,
-    /// Also the requests of an election.
+    /// A fetch was refused, or a request of an election.
     Fetch = 3,
-    /// Also the heartbeats that follow.
+    /// A registration was refused, or one of the heartbeats that follow it.
     Registration = 4,
     /// An administrative request that a rule keeps refusing.
     Request = 5,
@@ -88,9 +88,9 @@ impl Stage {
 pub struct Attempt {
     pub stage: Stage,
     pub listener: String,
-    /// Without the port.
+    /// The client's address, without the port.
     pub address: String,
-    /// Empty before a login.
+    /// The client's principal; empty before it has authenticated.
     pub principal: String,
     /// The id that a broker or a controller claims.
     pub node: Option<NodeId>,
@@ -117,6 +117,6 @@ impl Refusal {
     #[must_use]
     pub fn excluded_node(&self) -> Option<NodeId> {
         let counts = !self.is_rest && self.attempt.stage >= Stage::Fetch;
-        self.attempt.node.filter(|_| counts)
+        if counts { self.attempt.node } else { None }
     }
 }

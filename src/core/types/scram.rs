@@ -15,9 +15,9 @@ pub enum ScramMechanism {
 /// The keys that a server stores instead of a password.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ScramKeys {
-    /// `H(HMAC(SaltedPassword, "Client Key"))`.
+    /// RFC 5802's StoredKey: `H(HMAC(SaltedPassword, "Client Key"))`.
     pub stored: Vec<u8>,
-    /// `HMAC(SaltedPassword, "Server Key")`.
+    /// RFC 5802's ServerKey: `HMAC(SaltedPassword, "Server Key")`.
     pub server: Vec<u8>,
 }
 

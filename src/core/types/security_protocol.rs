@@ -6,7 +6,7 @@ pub enum SecurityProtocol {
     /// No encryption, no authentication.
     #[default]
     Plaintext,
-    /// TLS.
+    /// TLS without SASL.
     Ssl,
     /// SASL without encryption.
     SaslPlaintext,
@@ -15,7 +15,7 @@ pub enum SecurityProtocol {
 }
 
 impl SecurityProtocol {
-    /// In the order of their ids.
+    /// All protocols, in the order of their ids.
     pub const ALL: [Self; 4] = [
         Self::Plaintext,
         Self::Ssl,

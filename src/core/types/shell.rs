@@ -11,7 +11,7 @@ use super::one_line::OneLine;
 pub struct CommandLine(String);
 
 impl CommandLine {
-    /// `start` is the program, and perhaps its subcommand.
+    /// Begins a command. `start` is the program, and perhaps its subcommand.
     pub fn new(start: &'static str) -> Self {
         Self(start.to_owned())
     }
@@ -39,7 +39,7 @@ impl CommandLine {
         Self(format!("{self} {option} \"${name}\""))
     }
 
-    /// The same, but the shell leaves the option out if the variable is empty.
+    /// Like [`Self::variable`], but the shell leaves the option out if the variable is empty.
     pub fn variable_if_set(self, option: &'static str, name: &'static str) -> Self {
         Self(format!("{self} ${{{name}:+{option}=\"${name}\"}}"))
     }
@@ -50,7 +50,7 @@ impl CommandLine {
         Self(format!("printf '%s\\n' {} | {self}", words.join(" ")))
     }
 
-    /// Redirects its output.
+    /// Redirects the command's output into `file`.
     pub fn into_file(self, file: &'static str) -> Self {
         Self(format!("{self} > {file}"))
     }
@@ -76,7 +76,9 @@ pub fn replace_voter_commands(
 ) -> [CommandLine; 2] {
     let tool = CommandLine::new("kafka-metadata-quorum.sh");
     let tool = tool.option("--bootstrap-controller", leader);
-    let (id, directory) = (old.id, base64url(old.directory));
+    let id = old.id;
+    let directory = base64url(old.directory);
+
     let remove = tool.clone().option_if("--command-config", login);
     let remove = remove.args(["remove-controller"]);
     let add = tool.option(
@@ -103,11 +105,14 @@ pub fn word(text: &str) -> String {
     if OneLine(text).to_string() == text {
         return format!("'{}'", text.replace('\'', r"'\''"));
     }
-    let (start, mut format) = (text.trim_end_matches('\n'), String::new());
+
+    let start = text.trim_end_matches('\n');
+    let mut format = String::new();
     for byte in start.bytes() {
-        match byte.is_ascii_alphanumeric() {
-            true => format.push(char::from(byte)),
-            false => drop(write!(format, "\\{byte:03o}")),
+        if byte.is_ascii_alphanumeric() {
+            format.push(char::from(byte));
+        } else {
+            let _ = write!(format, "\\{byte:03o}");
         }
     }
     match &text[start.len()..] {

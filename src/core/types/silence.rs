@@ -10,7 +10,8 @@ pub const LEADER_LOST_MS: u64 = 3_000;
 /// A replica that has not fetched, or not caught up, for this time is not in sync.
 pub const OUT_OF_SYNC_MS: u64 = 4_000;
 
-/// A shorter silence of another voter may be a request on its way.
+/// Another voter counts as unreachable after this silence. A shorter one may be a request on its
+/// way.
 pub const VOTER_UNREACHABLE_MS: u64 = 4_000;
 
 /// An unfenced broker without a fetch for this time is a finding.

@@ -11,9 +11,9 @@ pub struct Timestamp(pub i64);
 /// Both clocks at one moment, passed to every entry point of the core.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Now {
-    /// For timeouts and deadlines.
+    /// The monotonic time, for timeouts and deadlines.
     pub instant: Instant,
-    /// For timestamps in records and responses.
+    /// The wall-clock time, for timestamps in records and responses.
     pub wall: Timestamp,
 }
 
@@ -38,9 +38,10 @@ impl Timestamp {
     pub fn limited_by(self, earlier: Self) -> Self {
         const YEAR_MS: i64 = 365 * 86_400_000;
         let limit = earlier.0.saturating_add(YEAR_MS);
-        match earlier >= Self::ORIGIN && self.0 > limit {
-            true => Self(limit + (self.0 - limit) / 64),
-            false => self,
+        if earlier >= Self::ORIGIN && self.0 > limit {
+            Self(limit + (self.0 - limit) / 64)
+        } else {
+            self
         }
     }
 }

@@ -32,7 +32,7 @@ pub enum FeatureLevelError {
 /// One level of a feature other than `metadata.version`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FeatureLevel {
-    /// The number.
+    /// The number of the level.
     pub level: i16,
     /// The lowest `metadata.version` at which a new cluster gets this level by default.
     pub bootstrap: MetadataVersion,
@@ -43,7 +43,7 @@ pub struct FeatureLevel {
 /// A feature other than `metadata.version`. All of its levels are ready for production.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Feature {
-    /// The name.
+    /// The name of the feature.
     pub name: &'static str,
     /// The levels, from 0 up without a gap.
     pub levels: &'static [FeatureLevel],
