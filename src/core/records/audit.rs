@@ -10,7 +10,7 @@ const VERSION: u64 = 1;
 /// The origin of the records that follow it in its batch. The texts come from outside.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Audit {
-    /// Such as `User:shop`.
+    /// The principal that sent the request, such as `User:shop`.
     pub principal: String,
     /// The client's IP address.
     pub address: String,
@@ -21,7 +21,8 @@ pub struct Audit {
 }
 
 impl Audit {
-    /// `None` for other records, and for a field that this release cannot read.
+    /// Reads the audit in a record. `None` for other records, and for a field that this release
+    /// cannot read.
     #[must_use]
     pub fn of(record: &Record) -> Option<Self> {
         let fields = tagged::read(record, tagged::AUDIT, VERSION)?;

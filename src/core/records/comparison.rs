@@ -18,9 +18,9 @@ const VERSION: u64 = 1;
 pub enum Standing {
     /// The replica has answered, and has shown no more than the leader has.
     Answered,
-    /// Its log is longer or newer than the leader's, but has no proof.
+    /// The replica's log is longer or newer than the leader's, but has no proof.
     Unproven,
-    /// The brokers have not answered all questions about its log.
+    /// The brokers have not answered all questions about the replica's log.
     Unfinished,
     /// The broker runs, and has not answered.
     Silent,
@@ -87,23 +87,25 @@ impl Doubt {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Compared {
     pub broker: i32,
-    /// The end of its log, if the broker has reported it.
+    /// The end of the replica's log, if the broker has reported it.
     pub end: Option<i64>,
     pub standing: Standing,
 }
 
-/// Its `Display` has a clause for each replica.
+/// The comparison of the replicas' logs before an election. Its `Display` has a clause for each
+/// replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Comparison {
     pub topic_id: Uuid,
     pub partition: i32,
     pub leader: i32,
-    /// Kafka's choice comes first.
+    /// The compared replicas. The one that Kafka would elect comes first.
     pub replicas: Vec<Compared>,
 }
 
 impl Comparison {
-    /// `None` for other records, and for a field that this release cannot read.
+    /// Reads the comparison in a record. `None` for other records, and for a field that this
+    /// release cannot read.
     #[must_use]
     pub fn of(record: &Record) -> Option<Self> {
         let fields = tagged::read(record, tagged::COMPARISON, VERSION)?;
@@ -140,7 +142,8 @@ impl Comparison {
         (self.topic_id, self.partition, self.leader) == (topic_id, partition, leader)
     }
 
-    /// `None` if all replicas have answered, and none had more than the leader.
+    /// The gravest doubt about the election; `None` if all replicas have answered, and none had
+    /// more than the leader.
     #[must_use]
     pub fn doubt(&self) -> Option<Doubt> {
         let replicas = self.replicas.iter();

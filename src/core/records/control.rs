@@ -19,7 +19,7 @@ message! {
     pub struct LeaderChangeVoter {
         /// The voter's node id.
         voter_id: i32, 0+;
-        /// Its directory id.
+        /// The id of the voter's metadata log directory.
         voter_directory_id: Uuid, 1+;
     }
 
@@ -27,9 +27,9 @@ message! {
     pub struct LeaderChange {
         /// This message's version.
         version: i16, 0+;
-        /// The leader.
+        /// The node id of the new leader.
         leader_id: i32, 0+;
-        /// The voters.
+        /// All voters of the quorum.
         voters: Vec<LeaderChangeVoter>, 0+;
         /// The voters that voted for the leader.
         granting_voters: Vec<LeaderChangeVoter>, 0+;
@@ -53,7 +53,7 @@ message! {
     pub struct KRaftVersion {
         /// This message's version.
         version: i16, 0+;
-        /// 0 static voters, 1 voters in the log.
+        /// The level: 0 for static voters, 1 for voters in the log.
         k_raft_version: i16, 0+;
     }
 
@@ -61,29 +61,29 @@ message! {
     pub struct VoterEndpoint {
         /// The listener's name.
         name: String, 0+;
-        /// The host.
+        /// The listener's host.
         host: String, 0+;
-        /// The port.
+        /// The listener's port.
         port: u16, 0+;
     }
 
     /// The levels of `kraft.version` that a voter supports, inclusive.
     pub struct KRaftVersionFeature {
-        /// The lowest.
+        /// The lowest supported level.
         min_supported_version: i16, 0+;
-        /// The highest.
+        /// The highest supported level.
         max_supported_version: i16, 0+;
     }
 
     /// One voter.
     pub struct KRaftVoter {
-        /// Its node id.
+        /// The voter's node id.
         voter_id: i32, 0+;
-        /// Its directory id.
+        /// The id of the voter's metadata log directory.
         voter_directory_id: Uuid, 0+;
-        /// The listeners.
+        /// The voter's listeners.
         endpoints: Vec<VoterEndpoint>, 0+;
-        /// The supported levels.
+        /// The levels of `kraft.version` that the voter supports.
         k_raft_version_feature: KRaftVersionFeature, 0+;
     }
 
@@ -91,7 +91,7 @@ message! {
     pub struct KRaftVoters {
         /// This message's version.
         version: i16, 0+;
-        /// The voters.
+        /// All voters of the new set.
         voters: Vec<KRaftVoter>, 0+;
     }
 }

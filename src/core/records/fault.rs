@@ -13,9 +13,9 @@ pub enum RecordFault {
     CountTooLarge(u32),
     /// A field is not in the version, and its value is not the default.
     FieldNotInVersion {
-        /// The record or structure.
+        /// The name of the record or structure.
         structure: &'static str,
-        /// The field.
+        /// The name of the field.
         field: &'static str,
         /// The requested version.
         version: i16,

@@ -22,7 +22,7 @@ pub(super) const FRAME: u32 = 1;
 pub struct VersionedRecord {
     /// The record type's version.
     pub version: i16,
-    /// The record.
+    /// The metadata record itself.
     pub record: Record,
 }
 
@@ -65,7 +65,8 @@ impl super::batch::Batch {
     pub fn numbered_records(
         &self,
     ) -> impl Iterator<Item = (Offset, Result<super::batch::RawRecord, DecodeError>)> {
-        let (mut next, last) = (self.base_offset(), self.last_offset());
+        let mut next = self.base_offset();
+        let last = self.last_offset();
         self.records().map(move |raw| match raw {
             Ok(raw) => {
                 next = raw.offset.next();

@@ -156,7 +156,7 @@ message! {
         host: String, 0+;
         /// The advertised port.
         port: u16, 0+;
-        /// 0 PLAINTEXT, 1 SSL, 2 SASL_PLAINTEXT, 3 SASL_SSL.
+        /// The security protocol: 0 PLAINTEXT, 1 SSL, 2 SASL_PLAINTEXT, 3 SASL_SSL.
         security_protocol: i16, 0+;
     }
 
@@ -172,9 +172,9 @@ message! {
 
     /// One part of the entity of a quota.
     pub struct EntityData {
-        /// `user`, `client-id` or `ip`.
+        /// The type of the entity: `user`, `client-id` or `ip`.
         entity_type: String, 0+;
-        /// Null is the default entity of the type.
+        /// The name of the entity; null stands for the default entity of the type.
         entity_name: Option<String>, 0+;
     }
 }
@@ -188,7 +188,7 @@ records! {
     0 "REGISTER_BROKER_RECORD" versions 0-4
     /// A broker was registered. Its epoch is the offset of this record.
     RegisterBroker(RegisterBrokerRecord) {
-        /// The broker.
+        /// The id of the broker.
         broker_id: i32, 0+;
         /// True for a ZooKeeper broker during a migration.
         is_migrating_zk_broker: bool, 2+;
@@ -196,17 +196,17 @@ records! {
         incarnation_id: Uuid, 0+;
         /// The broker epoch.
         broker_epoch: i64, 0+;
-        /// The listeners.
+        /// The broker's listeners.
         end_points: Vec<Endpoint>, 0+;
-        /// The supported features.
+        /// The features that the broker supports.
         features: Vec<SupportedFeature>, 0+;
-        /// Its rack.
+        /// The broker's rack, if it has one.
         rack: Option<String>, 0+;
-        /// True until the broker has caught up.
+        /// Whether the broker is fenced, which it is until it has caught up.
         fenced: bool, 0+, default true;
-        /// True during a controlled shutdown.
+        /// Whether the broker is in a controlled shutdown.
         in_controlled_shutdown: bool, 1+;
-        /// Ids of its log directories.
+        /// The ids of the broker's log directories.
         log_dirs: Vec<Uuid>, 3+, tag 0;
         /// Log directories that take no new partitions; null when the broker does not know them.
         cordoned_log_dirs: Option<Vec<Uuid>>, 4+, tag 1;
@@ -215,7 +215,7 @@ records! {
     1 "UNREGISTER_BROKER_RECORD" versions 0-0
     /// A broker was unregistered.
     UnregisterBroker(UnregisterBrokerRecord) {
-        /// The broker.
+        /// The id of the broker.
         broker_id: i32, 0+;
         /// The epoch of the registration that ends.
         broker_epoch: i64, 0+;
@@ -224,9 +224,9 @@ records! {
     2 "TOPIC_RECORD" versions 0-0
     /// A topic was created.
     Topic(TopicRecord) {
-        /// Its name.
+        /// The name of the topic.
         name: String, 0+;
-        /// Its id.
+        /// The id of the topic.
         topic_id: Uuid, 0+;
     }
 
@@ -235,9 +235,9 @@ records! {
     Partition(PartitionRecord) {
         /// The partition's index.
         partition_id: i32, 0+, default -1;
-        /// The topic.
+        /// The id of the partition's topic.
         topic_id: Uuid, 0+;
-        /// Its replicas, the preferred leader first.
+        /// The partition's replicas, the preferred leader first.
         replicas: Vec<i32>, 0+;
         /// The replicas in sync.
         isr: Vec<i32>, 0+;
@@ -247,11 +247,11 @@ records! {
         adding_replicas: Vec<i32>, 0+;
         /// The leader, -1 for none.
         leader: i32, 0+, default -1;
-        /// 0 recovered, 1 recovering after an unclean election.
+        /// The leader's state: 0 recovered, 1 recovering after an unclean election.
         leader_recovery_state: i8, 0+, tag 0;
-        /// Incremented by each change of the leader.
+        /// The leader epoch, which each change of the leader increments.
         leader_epoch: i32, 0+, default -1;
-        /// Incremented by each change.
+        /// The partition epoch, which each change of the partition increments.
         partition_epoch: i32, 0+, default -1;
         /// The log directory of each replica, in the order of `replicas`.
         directories: Vec<Uuid>, 1+;
@@ -264,13 +264,13 @@ records! {
     4 "CONFIG_RECORD" versions 0-0
     /// A dynamic configuration was set, or deleted.
     Config(ConfigRecord) {
-        /// 2 topic, 4 broker, 16 client metrics, 32 group.
+        /// The type of the resource: 2 topic, 4 broker, 16 client metrics, 32 group.
         resource_type: i8, 0+;
         /// The resource; empty is the cluster-wide default of its type.
         resource_name: String, 0+;
-        /// The key.
+        /// The name of the config.
         name: String, 0+;
-        /// The value; null deletes.
+        /// The new value; null deletes the config.
         value: Option<String>, 0+;
     }
 
@@ -279,7 +279,7 @@ records! {
     PartitionChange(PartitionChangeRecord) {
         /// The partition's index.
         partition_id: i32, 0+, default -1;
-        /// The topic.
+        /// The id of the partition's topic.
         topic_id: Uuid, 0+;
         /// The new ISR.
         isr: Option<Vec<i32>>, 0+, tag 0;
@@ -291,7 +291,7 @@ records! {
         removing_replicas: Option<Vec<i32>>, 0+, tag 3;
         /// The replicas that a reassignment adds.
         adding_replicas: Option<Vec<i32>>, 0+, tag 4;
-        /// 0 recovered, 1 recovering, -1 no change.
+        /// The leader's new state: 0 recovered, 1 recovering, -1 no change.
         leader_recovery_state: i8, 0+, tag 5, default -1;
         /// The new directories, in the order of the replicas.
         directories: Option<Vec<Uuid>>, 1+, tag 8;
@@ -304,25 +304,25 @@ records! {
     7 "FENCE_BROKER_RECORD" versions 0-0
     /// A broker was fenced (written before 3.3-IV2 only).
     FenceBroker(FenceBrokerRecord) {
-        /// The broker.
+        /// The id of the broker.
         id: i32, 0+;
-        /// Its epoch.
+        /// The broker epoch.
         epoch: i64, 0+;
     }
 
     8 "UNFENCE_BROKER_RECORD" versions 0-0
     /// A broker was unfenced (written before 3.3-IV2 only).
     UnfenceBroker(UnfenceBrokerRecord) {
-        /// The broker.
+        /// The id of the broker.
         id: i32, 0+;
-        /// Its epoch.
+        /// The broker epoch.
         epoch: i64, 0+;
     }
 
     9 "REMOVE_TOPIC_RECORD" versions 0-0
     /// A topic was deleted, with its partitions and configuration.
     RemoveTopic(RemoveTopicRecord) {
-        /// The topic.
+        /// The id of the deleted topic.
         topic_id: Uuid, 0+;
     }
 
@@ -331,54 +331,54 @@ records! {
     DelegationToken(DelegationTokenRecord) {
         /// The owner, as `Type:name`.
         owner: String, 0+;
-        /// The principal that created it.
+        /// The principal that created the token.
         requester: String, 0+;
-        /// The principals that may renew it.
+        /// The principals that may renew the token.
         renewers: Vec<String>, 0+;
-        /// The time of its creation, ms since 1970.
+        /// The time of the token's creation, ms since 1970.
         issue_timestamp: i64, 0+;
         /// The latest possible expiry time, ms since 1970.
         max_timestamp: i64, 0+;
         /// The expiry time, ms since 1970.
         expiration_timestamp: i64, 0+;
-        /// Its id.
+        /// The id of the token.
         token_id: String, 0+;
     }
 
     11 "USER_SCRAM_CREDENTIAL_RECORD" versions 0-0
     /// A user's SCRAM credential was set.
     UserScramCredential(UserScramCredentialRecord) {
-        /// The user.
+        /// The name of the user.
         name: String, 0+;
-        /// 1 SCRAM-SHA-256, 2 SCRAM-SHA-512.
+        /// The mechanism: 1 SCRAM-SHA-256, 2 SCRAM-SHA-512.
         mechanism: i8, 0+;
-        /// The salt.
+        /// The salt with which the password was hashed.
         salt: Bytes, 0+;
         /// RFC 5802's StoredKey.
         stored_key: Bytes, 0+;
         /// RFC 5802's ServerKey.
         server_key: Bytes, 0+;
-        /// Rounds of the hash.
+        /// The number of iterations with which the password was hashed.
         iterations: i32, 0+;
     }
 
     12 "FEATURE_LEVEL_RECORD" versions 0-0
     /// A feature's finalized level; 0 removes it.
     FeatureLevel(FeatureLevelRecord) {
-        /// The feature.
+        /// The name of the feature.
         name: String, 0+;
-        /// The level.
+        /// The finalized level.
         feature_level: i16, 0+;
     }
 
     14 "CLIENT_QUOTA_RECORD" versions 0-0
     /// A quota was set or removed.
     ClientQuota(ClientQuotaRecord) {
-        /// The entity.
+        /// The parts of the entity to which the quota applies.
         entity: Vec<EntityData>, 0+;
-        /// The key.
+        /// The name of the quota, such as `producer_byte_rate`.
         key: String, 0+;
-        /// The value.
+        /// The value of the quota.
         value: f64, 0+;
         /// Whether the quota is removed.
         remove: bool, 0+;
@@ -387,7 +387,7 @@ records! {
     15 "PRODUCER_IDS_RECORD" versions 0-0
     /// A block of producer ids was handed out.
     ProducerIds(ProducerIdsRecord) {
-        /// The broker.
+        /// The id of the broker that got the block.
         broker_id: i32, 0+;
         /// That broker's epoch.
         broker_epoch: i64, 0+, default -1;
@@ -398,17 +398,17 @@ records! {
     17 "BROKER_REGISTRATION_CHANGE_RECORD" versions 0-3
     /// Some fields of a broker's registration changed.
     BrokerRegistrationChange(BrokerRegistrationChangeRecord) {
-        /// The broker.
+        /// The id of the broker.
         broker_id: i32, 0+;
-        /// Its epoch.
+        /// The broker epoch.
         broker_epoch: i64, 0+;
-        /// 1 fence, -1 unfence, 0 no change.
+        /// The change of the fencing: 1 fence, -1 unfence, 0 no change.
         fenced: i8, 0+, tag 0;
-        /// 1 it is shutting down, 0 no change.
+        /// 1 if the broker has begun a controlled shutdown, 0 for no change.
         in_controlled_shutdown: i8, 1+, tag 1;
-        /// Its log directories; empty is no change.
+        /// The broker's log directories; empty means no change.
         log_dirs: Vec<Uuid>, 2+, tag 2;
-        /// Its cordoned log directories; null is no change.
+        /// The broker's cordoned log directories; null means no change.
         cordoned_log_dirs: Option<Vec<Uuid>>, 3+, tag 3;
     }
 
@@ -417,19 +417,20 @@ records! {
     AccessControlEntry(AccessControlEntryRecord) {
         /// The ACL's id.
         id: Uuid, 0+;
-        /// 2 topic, 3 group, 4 cluster, 5 transactional id, 6 delegation token, 7 user.
+        /// The type of the resource: 2 topic, 3 group, 4 cluster, 5 transactional id, 6 delegation
+        /// token, 7 user.
         resource_type: i8, 0+;
-        /// The resource.
+        /// The name of the resource, or the prefix of such names.
         resource_name: String, 0+;
-        /// 3 literal, 4 prefixed.
+        /// How the resource name is matched: 3 literal, 4 prefixed.
         pattern_type: i8, 0+;
         /// The principal, as `Type:name`.
         principal: String, 0+;
         /// The host; `*` for any.
         host: String, 0+;
-        /// The operation.
+        /// The protocol's code of the operation.
         operation: i8, 0+;
-        /// 2 deny, 3 allow.
+        /// What the ACL does: 2 deny, 3 allow.
         permission_type: i8, 0+;
     }
 
@@ -447,23 +448,23 @@ records! {
     21 "ZK_MIGRATION_STATE_RECORD" versions 0-0
     /// The state of the migration from ZooKeeper; 3.9 writes 0 (none) at first.
     ZkMigrationState(ZkMigrationStateRecord) {
-        /// The state.
+        /// The code of the migration state.
         zk_migration_state: i8, 0+;
     }
 
     22 "REMOVE_USER_SCRAM_CREDENTIAL_RECORD" versions 0-0
     /// A user's SCRAM credential was deleted.
     RemoveUserScramCredential(RemoveUserScramCredentialRecord) {
-        /// The user.
+        /// The name of the user.
         name: String, 0+;
-        /// 1 SCRAM-SHA-256, 2 SCRAM-SHA-512.
+        /// The mechanism: 1 SCRAM-SHA-256, 2 SCRAM-SHA-512.
         mechanism: i8, 0+;
     }
 
     23 "BEGIN_TRANSACTION_RECORD" versions 0-0
     /// The following records take effect together, at the end record (KIP-868).
     BeginTransaction(BeginTransactionRecord) {
-        /// A description.
+        /// A description of the transaction.
         name: Option<String>, 0+, tag 0;
     }
 
@@ -474,29 +475,29 @@ records! {
     25 "ABORT_TRANSACTION_RECORD" versions 0-0
     /// The transaction's records are dropped.
     AbortTransaction(AbortTransactionRecord) {
-        /// A description.
+        /// Why the transaction was aborted.
         reason: Option<String>, 0+, tag 0;
     }
 
     26 "REMOVE_DELEGATION_TOKEN_RECORD" versions 0-0
     /// A delegation token was removed.
     RemoveDelegationToken(RemoveDelegationTokenRecord) {
-        /// Its id.
+        /// The id of the token.
         token_id: String, 0+;
     }
 
     27 "REGISTER_CONTROLLER_RECORD" versions 0-0
     /// A controller registered (KIP-919).
     RegisterController(RegisterControllerRecord) {
-        /// The controller.
+        /// The id of the controller.
         controller_id: i32, 0+;
         /// The id of the process, new at every start.
         incarnation_id: Uuid, 0+;
-        /// Whether it is ready to migrate from ZooKeeper.
+        /// Whether the controller is ready to migrate from ZooKeeper.
         zk_migration_ready: bool, 0+;
-        /// The listeners.
+        /// The controller's listeners.
         end_points: Vec<Endpoint>, 0+;
-        /// The supported features.
+        /// The features that the controller supports.
         features: Vec<SupportedFeature>, 0+;
     }
 
@@ -510,7 +511,7 @@ records! {
     29 "UNREGISTER_CONTROLLER_RECORD" versions 0-0
     /// A controller was unregistered.
     UnregisterController(UnregisterControllerRecord) {
-        /// The controller.
+        /// The id of the controller.
         controller_id: i32, 0+;
     }
 }

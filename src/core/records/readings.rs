@@ -25,7 +25,7 @@ message! {
         cut_off: Vec<CutOff>, 0+;
         /// The measuring controller, if it has no authorizer. Only release 0.4.0 reads this.
         open_controller: Vec<i32>, 0+;
-        /// The brokers that have one.
+        /// The brokers that have an authorizer.
         authorizing: Vec<i32>, 0+;
         /// The brokers whose disks are unknown.
         without_disks: Vec<Gap>, 0+;
@@ -37,31 +37,32 @@ message! {
         coverage: Vec<Coverage>, 0+, tag 0;
     }
 
-    /// Brokers of which the same is known. A gap is the reason as a clause, or empty.
+    /// A group of brokers about which the same is known. Each gap is the reason for a missing fact
+    /// as a clause, or empty.
     pub struct Coverage {
-        /// Their ids.
+        /// The ids of the brokers.
         brokers: Vec<i32>, 0+;
-        /// Why some or all of their volumes are missing.
+        /// Why some or all volumes of these brokers are missing.
         disks_gap: String, 0+;
-        /// Why some or all of their log ends are unknown.
+        /// Why some or all log ends of these brokers are unknown.
         offsets_gap: String, 0+;
-        /// The number of log directories of each; 0 if unknown.
+        /// The number of log directories of each of these brokers; 0 if unknown.
         directories: i32, 0+;
-        /// Why their settings are unknown.
+        /// Why the configs of these brokers are unknown.
         settings_gap: String, 0+;
-        /// Their settings.
+        /// The configs of these brokers.
         settings: Settings, 0+;
-        /// Why their certificates are unknown.
+        /// Why the certificates of these brokers are unknown.
         certificate_gap: String, 0+;
         /// The end of a certificate that is overdue for a renewal; -1 if it has ended, and else 0.
         certificate_end_ms: i64, 0+;
-        /// Why their group coordinators are unknown.
+        /// Why the group coordinators on these brokers are unknown.
         coordinators_gap: String, 0+;
-        /// The partitions of `__consumer_offsets` that they do not serve.
+        /// The partitions of `__consumer_offsets` that these brokers do not serve.
         coordinators: Vec<Stall>, 0+;
-        /// Why their open transactions are unknown.
+        /// Why the open transactions on these brokers are unknown.
         transactions_gap: String, 0+;
-        /// Their partitions with a hanging transaction.
+        /// The partitions on these brokers that have a hanging transaction.
         transactions: Vec<Stall>, 0+;
         /// The gaps above with their types, and the facts that release 0.5.0 does not know.
         parts: Vec<Part>, 0+, tag 0;
@@ -69,11 +70,11 @@ message! {
 
     /// One kind of fact.
     pub struct Part {
-        /// The kind.
+        /// The name of the kind of fact.
         name: String, 0+;
         /// The type of the reason why the fact is missing or partial; 0 if it is whole.
         gap: i8, 0+;
-        /// The words that this type leaves open.
+        /// The details of the reason, which the type in `gap` leaves open.
         detail: String, 0+;
         /// The value, for a fact without a field of its own.
         rows: Vec<Row>, 0+;
@@ -81,23 +82,23 @@ message! {
 
     /// One item of a fact.
     pub struct Row {
-        /// Its fields.
+        /// The fields of the item, as texts.
         words: Vec<String>, 0+;
     }
 
     /// A partition that has a leader, but does not work for some clients.
     pub struct Stall {
-        /// Its topic.
+        /// The name of the partition's topic.
         topic: String, 0+;
-        /// Its index.
+        /// The partition's index.
         index: i32, 0+;
-        /// Its leader epoch at the measurement.
+        /// The partition's leader epoch at the measurement.
         leader_epoch: i32, 0+;
         /// For how long the stall was watched.
         ms: i64, 0+;
         /// The first offset of an open transaction.
         offset: i64, 0+;
-        /// The offsets from there to the high watermark.
+        /// The number of offsets from `offset` to the high watermark.
         blocked: i64, 0+;
     }
 
@@ -105,43 +106,43 @@ message! {
     pub struct Settings {
         /// The compared keys that the broker shows.
         values: Vec<Setting>, 0+;
-        /// The lines of its file for which there is a dynamic value.
+        /// The lines of the broker's static config for which there is a dynamic value.
         overridden: Vec<Overridden>, 0+;
     }
 
     /// The value of a key at one node.
     pub struct Setting {
-        /// The key.
+        /// The name of the config.
         key: String, 0+;
         /// The value in effect.
         value: String, 0+;
-        /// Whether that value comes from the node's file.
+        /// Whether the value comes from the node's static config.
         is_in_file: bool, 0+;
     }
 
     /// A line of a broker's file, and the dynamic value that counts instead.
     pub struct Overridden {
-        /// The key of the line.
+        /// The name of the config in the line.
         key: String, 0+;
-        /// Its value.
+        /// The value in the line.
         value: String, 0+;
         /// The dynamic key, which can be a synonym.
         winning_key: String, 0+;
         /// The dynamic value.
         winning_value: String, 0+;
-        /// Whether that value is a default of all brokers.
+        /// Whether the dynamic value is a default of all brokers.
         is_of_cluster: bool, 0+;
     }
 
     /// One volume of a broker. All sizes are in bytes.
     pub struct Disk {
-        /// The broker.
+        /// The id of the broker.
         broker: i32, 0+;
         /// The log directories on the volume.
         paths: Vec<String>, 0+;
-        /// Its size.
+        /// The size of the volume.
         total: i64, 0+;
-        /// What the broker can still write.
+        /// How much the broker can still write to the volume.
         free: i64, 0+;
         /// The growth per second of late; 0 at a level that retention holds.
         rate: i64, 0+;
@@ -151,7 +152,7 @@ message! {
         topics: Vec<TopicSize>, 0+;
         /// What no replica or copy explains: other files, or reserved space. 0 if unknown.
         other_bytes: i64, 0+, tag 0;
-        /// The growth of those bytes per second.
+        /// The growth of `other_bytes` per second.
         other_rate: i64, 0+, tag 1;
         /// The largest copies that moves from the broker's other log directories write.
         copies: Vec<TopicSize>, 0+, tag 2;
@@ -163,71 +164,71 @@ message! {
     pub struct Spare {
         /// A log directory on the volume.
         path: String, 0+;
-        /// What it can take below the level of the warning.
+        /// How many more bytes the volume can take below the level of the warning.
         bytes: i64, 0+;
     }
 
     /// The replicas of one topic on a volume.
     pub struct TopicSize {
-        /// The topic.
+        /// The name of the topic.
         name: String, 0+;
-        /// Their sum.
+        /// The sum of the sizes of the replicas.
         bytes: i64, 0+;
         /// Always 0. From a real size, a command of 0.4.0 would derive a shorter retention.
         unused: i64, 0+;
-        /// Their growth per second.
+        /// The growth of the replicas, in bytes per second.
         rate: i64, 0+;
     }
 
     /// A follower that is late, unlike the other followers of its leaders.
     pub struct Slowness {
-        /// The follower.
+        /// The id of the follower.
         broker: i32, 0+;
-        /// Those leaders.
+        /// The leaders behind which the follower is late.
         leaders: Vec<i32>, 0+;
-        /// The share of the samples in which it was late.
+        /// The share of the samples in which the follower was late.
         late_percent: i32, 0+;
-        /// The same for the other followers.
+        /// The share of the samples in which the other followers were late.
         others_percent: i32, 0+;
-        /// Whether its rack explains the delay.
+        /// Whether the follower's rack explains the delay.
         is_distant: bool, 0+;
     }
 
     /// How the replicas of a broker catch up. Counts are messages.
     pub struct Progress {
-        /// The follower.
+        /// The id of the follower.
         broker: i32, 0+;
-        /// Its registration.
+        /// The follower's broker epoch.
         epoch: i64, 0+;
         /// Whether reassignments add these replicas.
         is_move: bool, 0+;
-        /// What the replicas lack.
+        /// How many messages the replicas lack.
         lag: i64, 0+;
-        /// What they have copied in `span_ms`.
+        /// How many messages the replicas have copied in `span_ms`.
         copied: i64, 0+;
-        /// By how much their lag has shrunk in that time.
+        /// By how many messages the lag has shrunk in `span_ms`.
         gained: i64, 0+;
-        /// The time of the measurement.
+        /// The duration of the measurement.
         span_ms: i64, 0+;
         /// The time since a replica last advanced.
         idle_ms: i64, 0+;
-        /// Whether that time is too long for a working follower.
+        /// Whether `idle_ms` is too long for a working follower.
         is_stuck: bool, 0+;
     }
 
     /// A fenced broker that runs.
     pub struct CutOff {
-        /// The broker.
+        /// The id of the broker.
         broker: i32, 0+;
-        /// The line of its file that names the controllers; empty if unknown.
+        /// The line of the broker's static config that names the controllers; empty if unknown.
         line: String, 0+;
     }
 
     /// Why the facts of a broker are missing.
     pub struct Gap {
-        /// The broker.
+        /// The id of the broker.
         broker: i32, 0+;
-        /// A clause.
+        /// The reason, as a clause.
         reason: String, 0+;
     }
 }
@@ -263,22 +264,23 @@ impl Progress {
 }
 
 impl Readings {
-    /// For a node's own view; empty if the node does not measure.
+    /// Encodes the readings for a node's local status; empty if the node does not measure.
     pub fn to_bytes(&self) -> Bytes {
         let mut out = Vec::new();
-        match self.watched_ms > 0 && self.put(&mut out, FORMAT).is_ok() {
-            true => out.into(),
-            false => Bytes::new(),
+        if self.watched_ms > 0 && self.put(&mut out, FORMAT).is_ok() {
+            out.into()
+        } else {
+            Bytes::new()
         }
     }
 
-    /// Invalid bytes count as no measurement.
+    /// Decodes readings. Invalid bytes count as no measurement.
     pub fn of_bytes(bytes: &[u8]) -> Self {
         let mut input = Reader::new(bytes);
-        let readings = Self::take(&mut input, FORMAT).ok();
-        readings
-            .filter(|_| input.finish().is_ok())
-            .unwrap_or_default()
+        match Self::take(&mut input, FORMAT) {
+            Ok(readings) if input.finish().is_ok() => readings,
+            _ => Self::default(),
+        }
     }
 }
 

@@ -32,7 +32,8 @@ pub struct Rescue {
 }
 
 impl Rescue {
-    /// `None` for other records, and for a field that this release cannot read.
+    /// Reads the rescue in a record. `None` for other records, and for a field that this release
+    /// cannot read.
     #[must_use]
     pub fn of(record: &Record) -> Option<Self> {
         let fields = tagged::read(record, tagged::RESCUE, VERSION)?;
@@ -66,10 +67,11 @@ impl Rescue {
             == Ok(Some(self.proof))
     }
 
-    /// Both log ends, for people.
+    /// Describes the ends of both logs, for a message.
     #[must_use]
     pub fn ends(&self) -> String {
-        let (leader, choice) = (&self.leader, &self.choice);
+        let leader = &self.leader;
+        let choice = &self.choice;
         format!(
             "the log of broker {} {}, and the log of broker {}, which Kafka would elect, {}",
             leader.broker, leader.log, choice.broker, choice.log

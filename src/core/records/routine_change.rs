@@ -14,7 +14,7 @@ pub struct RoutineChange {
 }
 
 impl RoutineChange {
-    /// `None` if `value` is any other record.
+    /// Decodes a routine change; `None` if `value` is any other record.
     #[must_use]
     #[inline]
     pub fn read(value: &[u8]) -> Option<Self> {

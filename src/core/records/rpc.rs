@@ -80,7 +80,7 @@ message! {
     pub struct ApiVersionsRequest {
         /// The client library.
         client_software_name: String, 3+, ignorable true;
-        /// Its version.
+        /// The version of the client library.
         client_software_version: String, 3+, ignorable true;
         /// The expected cluster; null if unknown.
         cluster_id: Option<String>, 5+, ignorable true;
@@ -90,9 +90,9 @@ message! {
 
     /// The supported APIs and features.
     pub struct ApiVersionsResponse {
-        /// The error.
+        /// The error code; 0 for none.
         error_code: i16, 0+;
-        /// The APIs.
+        /// The supported APIs with their versions.
         api_keys: Vec<ApiVersion>, 0+;
         /// The throttle time, ms.
         throttle_time_ms: i32, 1+, ignorable true;
@@ -119,7 +119,7 @@ message! {
 
     /// The levels of one feature that the node supports, inclusive.
     pub struct SupportedFeatureKey {
-        /// The feature.
+        /// The name of the feature.
         name: String, 3+;
         /// The lowest level.
         min_version: i16, 3+;
@@ -129,108 +129,109 @@ message! {
 
     /// The finalized level of a feature. Both fields have the same value.
     pub struct FinalizedFeatureKey {
-        /// The feature.
+        /// The name of the feature.
         name: String, 3+;
-        /// The level.
+        /// The finalized level.
         max_version_level: i16, 3+;
-        /// The level.
+        /// The finalized level again.
         min_version_level: i16, 3+;
     }
 
     /// kraftd's own tagged field in the response to DescribeQuorum: the view of the responding
     /// node. Further fields must be tagged.
     pub struct LocalStatus {
-        /// The cluster.
+        /// The id of the node's cluster.
         cluster_id: String, 0+;
-        /// The node itself.
+        /// The responding node itself.
         node: ViewedNode, 0+;
-        /// Its role.
+        /// The node's role in the quorum.
         role: String, 0+;
-        /// Whether it lost data, and its recovery has not ended.
+        /// Whether the node lost data, and its recovery has not ended.
         is_recovering: bool, 0+;
-        /// Its epoch.
+        /// The node's epoch.
         epoch: i32, 0+;
-        /// Its leader.
+        /// The leader that the node knows.
         leader: ViewedNode, 0+;
-        /// -1 if unknown.
+        /// The node's high watermark; -1 if unknown.
         high_watermark: i64, 0+;
-        /// Exclusive.
+        /// The end offset of the node's log, exclusive.
         log_end_offset: i64, 0+;
-        /// Its voter set.
+        /// The node's voter set.
         voters: Vec<ViewedNode>, 0+;
-        /// Epoch of its last record.
+        /// The epoch of the last record in the node's log.
         last_epoch: i32, 0+, tag 0;
-        /// What it lost: 0 nothing, 1 its vote, 2 it is a copy, 3 records.
+        /// What the node lost: 0 nothing, 1 its vote, 2 it is a copy, 3 records.
         mark: i8, 0+, tag 1;
-        /// Whether committed records may be missing from the logs that it votes for.
+        /// Whether committed records may be missing from the logs that the node votes for.
         is_unproven: bool, 0+, tag 2;
-        /// Random for each process; changes with each truncation of its log.
+        /// A value that is random for each process, and changes with each truncation of the node's
+        /// log.
         stamp: i64, 0+, tag 3;
-        /// The brokers whose shutdown it holds back.
+        /// The brokers whose shutdown the node holds back.
         holds: Vec<HeldBroker>, 0+, tag 4;
-        /// For how long its disk has completed no write, if that is too long; else 0.
+        /// For how long the node's disk has completed no write, if that is too long; else 0.
         disk_overdue_ms: i64, 0+, tag 5;
-        /// Its wall clock, in milliseconds since 1970.
+        /// The node's wall clock, in milliseconds since 1970.
         wall_ms: i64, 0+, tag 6;
         /// What else only the active controller knows of brokers.
         notes: Vec<NotedBroker>, 0+, tag 7;
-        /// Its mark of two histories, if it has one.
+        /// The node's mark of conflicting metadata logs, if it has one.
         splits: Vec<ViewedSplit>, 0+, tag 8;
-        /// The clients that it has refused lately.
+        /// The clients that the node has refused lately.
         refusals: Vec<ViewedRefusal>, 0+, tag 9;
-        /// What its page finds wrong with the node itself.
+        /// What the node's status page finds wrong with the node itself.
         findings: Vec<ViewedFinding>, 0+, tag 10;
-        /// Whether it reports `members`, as the active controller does in a survey.
+        /// Whether the node reports `members`, as the active controller does in a survey.
         has_members: bool, 0+, tag 11;
-        /// Its registered brokers.
+        /// The registered brokers that the node knows, with their incarnations.
         members: Vec<ViewedMember>, 0+, tag 12;
-        /// Its [`super::readings::Readings`], if it measures.
+        /// The node's encoded [`super::readings::Readings`], if it measures.
         readings: Bytes, 0+, tag 13;
-        /// The protections that it would have as the leader.
+        /// The protections that the node would have as the leader.
         protections: Vec<ViewedProtection>, 0+, tag 14;
-        /// The first offset of its log.
+        /// The first offset of the node's log.
         log_start_offset: i64, 0+, tag 15;
-        /// Its values of the keys that checks compare between nodes.
+        /// The node's values of the configs that checks compare between nodes.
         settings: Vec<Setting>, 0+, tag 16;
-        /// The size of the volume with its metadata log; 0 if unknown.
+        /// The size of the volume with the node's metadata log; 0 if unknown.
         volume_bytes: i64, 0+, tag 17;
-        /// What it can still write there.
+        /// How many bytes the node can still write to that volume.
         free_bytes: i64, 0+, tag 18;
-        /// The digest of its committed topic ids.
+        /// The digest of the node's committed topic ids.
         topics_sum: i64, 0+, tag 19;
-        /// The first end of the log at which that digest held.
+        /// The first log end offset at which `topics_sum` held.
         topics_from: i64, 0+, tag 20;
-        /// The last one; 0 without a digest.
+        /// The last log end offset at which `topics_sum` held; 0 without a digest.
         topics_to: i64, 0+, tag 21;
-        /// Whether it reports `brokers`.
+        /// Whether the node reports `brokers`.
         has_brokers: bool, 0+, tag 22;
-        /// The ids of its registered brokers.
+        /// The ids of the registered brokers that the node knows.
         brokers: Vec<i32>, 0+, tag 23;
-        /// For how long its process has run; 0 if unknown.
+        /// For how long the node's process has run; 0 if unknown.
         uptime_ms: i64, 0+, tag 24;
-        /// Whether its process is shutting down.
+        /// Whether the node's process is shutting down.
         is_stopping: bool, 0+, tag 25;
-        /// The other voters that it knows to be kraftd.
+        /// The other voters that the node knows to be kraftd.
         kraftd_voters: Vec<i32>, 0+, tag 26;
     }
 
     /// A protection in [`LocalStatus`].
     pub struct ViewedProtection {
-        /// Its name.
+        /// The name of the protection.
         name: String, 0+;
-        /// Off, unknown, on or unused, from 0.
+        /// The state of the protection: 0 off, 1 unknown, 2 on, 3 unused.
         force: i8, 0+;
-        /// Why it is not on.
+        /// Why the protection is not on.
         reason: String, 0+;
-        /// What turns it on.
+        /// What turns the protection on.
         remedy: String, 0+;
     }
 
     /// A registered broker in [`LocalStatus`].
     pub struct ViewedMember {
-        /// The broker.
+        /// The id of the broker.
         id: i32, 0+;
-        /// Its process.
+        /// The incarnation id of the broker's process.
         incarnation_id: Uuid, 0+;
         /// Whether the active controller has had a heartbeat.
         is_heard: bool, 0+;
@@ -238,23 +239,23 @@ message! {
 
     /// A series of refusals in [`LocalStatus`].
     pub struct ViewedRefusal {
-        /// See [`crate::types::report::Stage`].
+        /// How far the client has come; see [`crate::types::report::Stage`].
         stage: i8, 0+;
         /// The name of the listener.
         listener: String, 0+;
         /// The IP address of the client.
         address: String, 0+;
-        /// Empty before a login.
+        /// The client's principal; empty before it has authenticated.
         principal: String, 0+;
         /// The id that the client claims, or -1.
         node: i32, 0+;
-        /// One line.
+        /// Why the client was refused, in one line.
         reason: String, 0+;
         /// The number of attempts.
         count: i64, 0+;
-        /// The first attempt, in milliseconds since 1970.
+        /// The time of the first attempt, in milliseconds since 1970.
         first_ms: i64, 0+;
-        /// The last attempt.
+        /// The time of the last attempt, in milliseconds since 1970.
         last_ms: i64, 0+;
         /// Whether the client still tries.
         goes_on: bool, 0+;
@@ -274,23 +275,24 @@ message! {
         advice: String, 0+;
     }
 
-    /// A mark in [`LocalStatus`].
+    /// The mark of conflicting metadata logs in [`LocalStatus`].
     pub struct ViewedSplit {
         /// The epoch of the proof.
         epoch: i32, 0+;
-        /// Its time, in milliseconds since 1970.
+        /// The time of the proof, in milliseconds since 1970.
         found_ms: i64, 0+;
-        /// A voter with one history.
+        /// A voter with one of the conflicting logs.
         first: i32, 0+;
-        /// A voter with the other.
+        /// A voter with the other log.
         second: i32, 0+;
-        /// The chosen one, or -1.
+        /// The voter whose log the operator has chosen, or -1.
         kept: i32, 0+;
         /// The number of topics in the log of the responding node, or -1.
         topics: i32, 0+;
         /// Which voters stop: 0 all, 1 only this one, 2 undecided.
         reach: i8, 0+, tag 0;
-        /// When the last epoch of its log began, in milliseconds since 1970, or 0.
+        /// When the last epoch of the responding node's log began, in milliseconds since 1970, or
+        /// 0.
         birth_ms: i64, 0+, tag 1;
     }
 
@@ -302,49 +304,49 @@ message! {
         birth_ms: i64, 0+;
     }
 
-    /// A broker in [`LocalStatus`].
+    /// A broker whose shutdown is held back, in [`LocalStatus`].
     pub struct HeldBroker {
-        /// The broker.
+        /// The id of the broker.
         id: i32, 0+;
-        /// What it waits for.
+        /// What the broker's shutdown waits for.
         sentence: String, 0+;
     }
 
     /// A note in [`LocalStatus`].
     pub struct NotedBroker {
-        /// The broker.
+        /// The id of the broker.
         id: i32, 0+;
-        /// See [`crate::types::NoteKind`].
+        /// The kind of the note; see [`crate::types::NoteKind`].
         kind: i8, 0+;
-        /// May be empty.
+        /// The text of the note; may be empty.
         sentence: String, 0+;
     }
 
     /// A node in [`LocalStatus`].
     pub struct ViewedNode {
-        /// -1 if unknown.
+        /// The node id; -1 if unknown.
         id: i32, 0+;
-        /// Zero if unknown.
+        /// The id of the node's metadata log directory; zero if unknown.
         directory_id: Uuid, 0+;
-        /// Empty if unknown.
+        /// The node's host; empty if unknown.
         host: String, 0+;
-        /// The port.
+        /// The node's port.
         port: u16, 0+;
-        /// For how long it has not responded; -1 if it responds.
+        /// For how long the node has not responded; -1 if it responds.
         silent_ms: i64, 0+;
     }
 
     /// A broker reports its state.
     pub struct BrokerHeartbeatRequest {
-        /// The broker.
+        /// The id of the broker.
         broker_id: i32, 0+;
-        /// Its epoch.
+        /// The broker epoch.
         broker_epoch: i64, 0+, default -1;
-        /// The highest metadata offset that it has applied.
+        /// The highest metadata offset that the broker has applied.
         current_metadata_offset: i64, 0+;
-        /// Whether it wants to be fenced.
+        /// Whether the broker wants to be fenced.
         want_fence: bool, 0+;
-        /// Whether it wants to shut down.
+        /// Whether the broker wants to shut down.
         want_shut_down: bool, 0+;
         /// Failed log directories.
         offline_log_dirs: Vec<Uuid>, 1+, tag 0;
@@ -358,11 +360,11 @@ message! {
         cluster_id: Option<String>, 0+;
         /// The timeout of the sender, ms.
         timeout_ms: i32, 0+;
-        /// The controller.
+        /// The id of the controller to add.
         voter_id: i32, 0+;
-        /// The id of its metadata directory.
+        /// The id of the controller's metadata log directory.
         voter_directory_id: Uuid, 0+;
-        /// The listeners.
+        /// The controller's listeners.
         listeners: Vec<RaftVoterListener>, 0+;
         /// Whether the response waits for the commit of the new voters.
         ack_when_committed: bool, 1+, default true;
@@ -372,9 +374,9 @@ message! {
     pub struct RaftVoterListener {
         /// The listener's name.
         name: String, 0+;
-        /// The host.
+        /// The listener's host.
         host: String, 0+;
-        /// The port.
+        /// The listener's port.
         port: u16, 0+;
     }
 
@@ -382,19 +384,19 @@ message! {
     pub struct BrokerHeartbeatResponse {
         /// The throttle time, ms.
         throttle_time_ms: i32, 0+;
-        /// The error.
+        /// The error code; 0 for none.
         error_code: i16, 0+;
-        /// Whether it has applied its registration.
+        /// Whether the broker has applied its registration.
         is_caught_up: bool, 0+;
-        /// Whether it is fenced.
+        /// Whether the broker is fenced.
         is_fenced: bool, 0+, default true;
-        /// Whether it may stop now.
+        /// Whether the broker may stop now.
         should_shut_down: bool, 0+;
     }
 
     /// Removes the registration of a controller.
     pub struct UnregisterControllerRequest {
-        /// The controller.
+        /// The id of the controller.
         controller_id: i32, 0+;
     }
 
@@ -402,7 +404,7 @@ message! {
     pub struct UnregisterControllerResponse {
         /// The throttle time, ms.
         throttle_time_ms: i32, 0+;
-        /// The error.
+        /// The error code; 0 for none.
         error_code: i16, 0+;
         /// The error message.
         error_message: Option<String>, 0+;

@@ -8,7 +8,8 @@ pub(super) const AUDIT: u32 = 27_506;
 pub(super) const RESCUE: u32 = 27_507;
 pub(super) const COMPARISON: u32 = 27_508;
 
-/// `None` for other records and other versions.
+/// Reads the JSON in the tagged field `tag` of a NoOp record. `None` for other records and other
+/// versions.
 pub(super) fn read(record: &Record, tag: u32, version: u64) -> Option<Value> {
     let Record::NoOp(record) = record else {
         return None;
@@ -19,7 +20,7 @@ pub(super) fn read(record: &Record, tag: u32, version: u64) -> Option<Value> {
     (*fields.get("version")? == version).then_some(fields)
 }
 
-/// The tags must ascend.
+/// Builds a NoOp record with JSON in tagged fields. The tags must ascend.
 pub(super) fn record(fields: impl IntoIterator<Item = (u32, Value)>) -> Record {
     let mut record = NoOpRecord::default();
     for (tag, value) in fields {
@@ -33,7 +34,7 @@ pub(super) fn small(value: &Value) -> Option<i32> {
     value.as_i64()?.try_into().ok()
 }
 
-/// `None` for a value that is neither null nor valid.
+/// Parses a JSON value that may be null. `None` for a value that is neither null nor valid.
 pub(super) fn nullable<T>(value: &Value, parse: fn(&Value) -> Option<T>) -> Option<Option<T>> {
     match value {
         Value::Null => Some(None),

@@ -17,9 +17,9 @@ fn put(out: &mut String, value: &Value) {
         Value::Null => out.push_str("null"),
         Value::Bool(true) => out.push_str("true"),
         Value::Bool(false) => out.push_str("false"),
-        Value::Number(number) => match number.as_f64().filter(|_| number.is_f64()) {
-            Some(double) => put_double(out, double),
-            None => out.push_str(&number.to_string()),
+        Value::Number(number) => match number.as_f64() {
+            Some(double) if number.is_f64() => put_double(out, double),
+            _ => out.push_str(&number.to_string()),
         },
         Value::String(string) => put_string(out, string),
         Value::Array(items) => put_list(out, ['[', ']'], items.iter(), put),

@@ -453,7 +453,7 @@ impl Counted for Bytes {
     }
 }
 
-/// The initial capacity of a list is limited, so that a wrong count does not allocate memory.
+/// The largest initial capacity of a list, so that a wrong count does not allocate memory.
 const ELEMENTS_AT_ONCE: usize = 1024;
 
 // Reading is inlined, because passing a `Result` through memory costs more than reading a field.

@@ -15,7 +15,7 @@ use super::{BATCH_BYTES_LIMIT, BatchFault};
 
 /// The largest zstd window that every decoder must support (RFC 8878, section 3.1.1.1.2).
 const ZSTD_WINDOW_BYTES_MAX: usize = 8 << 20;
-/// Limit of frames; Kafka writes one.
+/// The most zstd frames in one batch. Kafka writes one.
 const ZSTD_FRAMES_MAX: usize = 1000;
 const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 
@@ -28,13 +28,13 @@ const XERIAL_HEADER_BYTES: usize = 16;
 pub enum Codec {
     /// No compression.
     None,
-    /// Members of RFC 1952.
+    /// gzip, as members of RFC 1952.
     Gzip,
-    /// The stream of `snappy-java`, or one raw block.
+    /// Snappy, as the stream of `snappy-java` or as one raw block.
     Snappy,
-    /// Frames of LZ4.
+    /// LZ4, in its frame format.
     Lz4,
-    /// Frames of RFC 8878.
+    /// Zstandard, as frames of RFC 8878.
     Zstd,
 }
 
@@ -93,7 +93,7 @@ impl Output {
         BatchFault::Codec(self.codec)
     }
 
-    /// The remaining limit.
+    /// How many more bytes the output may take.
     const fn remaining(&self) -> usize {
         BATCH_BYTES_LIMIT.saturating_sub(self.bytes.len())
     }

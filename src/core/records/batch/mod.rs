@@ -175,11 +175,11 @@ pub struct BatchHeader {
     pub base_timestamp: Timestamp,
     /// The highest timestamp.
     pub max_timestamp: Timestamp,
-    /// -1 in metadata batches.
+    /// The producer id; -1 in metadata batches.
     pub producer_id: i64,
-    /// -1 in metadata batches.
+    /// The producer epoch; -1 in metadata batches.
     pub producer_epoch: i16,
-    /// -1 in metadata batches.
+    /// The first sequence number; -1 in metadata batches.
     pub base_sequence: i32,
     /// The number of records; see [`BatchFault::NoRecords`].
     pub count: u32,
@@ -404,7 +404,7 @@ impl Batch {
         })
     }
 
-    /// The header.
+    /// The header of the batch.
     #[must_use]
     pub const fn header(&self) -> &BatchHeader {
         &self.header

@@ -10,9 +10,9 @@ use crate::types::{Offset, Timestamp};
 /// One record of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RawRecord {
-    /// The offset.
+    /// The offset of the record.
     pub offset: Offset,
-    /// The timestamp.
+    /// The timestamp of the record.
     pub timestamp: Timestamp,
     /// The key: null for metadata records, the type for control records.
     pub key: Option<Bytes>,
@@ -56,7 +56,7 @@ impl Iterator for Records {
 }
 
 impl Records {
-    /// `strict` applies the rules of Kafka's loader.
+    /// Begins to read the records of a batch. `strict` applies the rules of Kafka's loader.
     pub(super) fn new(header: BatchHeader, body: Bytes, strict: bool) -> Self {
         let body = match header.count {
             0 if strict => Err(BatchFault::NoRecords),
