@@ -10,7 +10,7 @@ const REMOTE_LOG_METADATA: &str = concat!(
     "TopicBasedRemoteLogMetadataManager",
 );
 
-/// In the order of their names.
+/// The configs that only brokers read, in the order of their names.
 #[rustfmt::skip]
 pub(super) const KEYS: &[Key] = &[
     key("add.partitions.to.txn.retry.backoff.max.ms", Int, "100").min(0),

@@ -34,7 +34,8 @@ const FORMAT_VERSIONS: &str = "0.8.0 0.8.1 0.8.2 0.9.0 0.10.0-IV1 0.10.1-IV2 0.1
     1.0-IV0 1.1-IV0 2.0-IV1 2.1-IV2 2.2-IV1 2.3-IV1 2.4-IV1 2.5-IV0 2.6-IV0 2.7-IV2 2.8-IV1 \
     3.0-IV1 3.1-IV0 3.2-IV0 3.3-IV3 3.4-IV0 3.5-IV2 3.6-IV2 3.7-IV4 3.8-IV0 3.9-IV0";
 
-/// Kafka ignores the number of a patch, as in `2.8.1`.
+/// Whether `text` names one of [`FORMAT_VERSIONS`]. Kafka ignores the number of a patch, as in
+/// `2.8.1`.
 pub(super) fn is_format_version(text: &str) -> bool {
     let parts = if text.starts_with("0.") { 3 } else { 2 };
     let text = Vec::from_iter(text.split('.').take(parts)).join(".");

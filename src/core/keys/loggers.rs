@@ -264,7 +264,7 @@ pub struct Loggers {
 }
 
 impl Default for Loggers {
-    /// All at [`Level::Info`].
+    /// Sets all loggers to [`Level::Info`].
     fn default() -> Self {
         Self::new(Level::Info, [])
     }

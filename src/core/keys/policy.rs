@@ -35,7 +35,7 @@ pub struct AlterConfigRules {
 /// `min..max`, both inclusive. One of them may be missing.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Range {
-    /// As written.
+    /// The range as it was written.
     pub text: String,
     min: Option<f64>,
     max: Option<f64>,

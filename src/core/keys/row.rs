@@ -61,7 +61,7 @@ impl Kind {
 /// dropped (KIP-1161).
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Rule {
-    /// All.
+    /// All values are valid.
     Any,
     /// Numbers from this one on.
     AtLeast(i64),
@@ -83,7 +83,7 @@ pub enum Rule {
     ThrottledReplicas,
     /// A list of broker ids.
     BrokerIds,
-    /// The same, or `*`.
+    /// A list of broker ids, or `*`.
     BrokerIdsOrAll,
     /// A list of regular expressions for whole names.
     Patterns,
@@ -107,7 +107,7 @@ pub struct Minimum {
 /// How bad a number below a [`Minimum`] is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Harm {
-    /// Neither Java nor kraftd starts.
+    /// Neither the Java controller nor kraftd starts.
     Invalid,
     /// Java starts, kraftd does not.
     Unsupported,
@@ -120,41 +120,41 @@ pub enum Harm {
 /// How the key of a server may change while the server runs (KIP-226).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// Only by the file and a restart.
+    /// The config changes only through the static config and a restart.
     ReadOnly,
-    /// By IncrementalAlterConfigs for one node.
+    /// IncrementalAlterConfigs can change the config for one node.
     PerBroker,
-    /// By IncrementalAlterConfigs for one node or for all.
+    /// IncrementalAlterConfigs can change the config for one node or for all.
     ClusterWide,
 }
 
 /// What reads a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reader {
-    /// kraftd.
+    /// kraftd reads the config.
     Controller,
-    /// kraftd, as the default of a topic configuration.
+    /// kraftd reads the config as the default of a topic config.
     Topics,
-    /// Brokers, and kraftd to validate and describe the configurations of groups and topics, or
-    /// to time its tests of a sick broker.
+    /// Brokers read the config. kraftd reads it to validate and describe the configs of groups and
+    /// topics, or to time its tests of a sick broker.
     Validation,
-    /// kraftd, for listeners with TLS.
+    /// kraftd reads the config for listeners with TLS.
     Tls,
-    /// kraftd, for listeners with SASL.
+    /// kraftd reads the config for listeners with SASL.
     Sasl,
-    /// Java's controller: it loads plugins, of which kraftd has none. Any value but the default is
-    /// rejected, and the description says why.
+    /// The Java controller reads the config to load plugins, of which kraftd has none. Any value
+    /// but the default is rejected, and the description says why.
     Plugins,
-    /// Java's controller; kraftd has nothing to configure there.
+    /// The Java controller reads the config; kraftd has nothing to configure there.
     Java,
-    /// Brokers only.
+    /// Only brokers read the config.
     Brokers,
 }
 
 /// A configuration key.
 #[derive(Clone, Copy, Debug)]
 pub struct Key {
-    /// The name.
+    /// The name of the config.
     pub name: &'static str,
     /// The type of the values.
     pub kind: Kind,
@@ -162,19 +162,19 @@ pub struct Key {
     pub default: Option<&'static str>,
     /// Which values are valid.
     pub rule: Rule,
-    /// kraftd rejects smaller numbers.
+    /// The minimum below which kraftd rejects a number.
     pub required: Option<Minimum>,
-    /// kraftd warns of smaller numbers.
+    /// The minimum below which kraftd warns.
     pub advised: Option<Minimum>,
-    /// How it may change; only for keys of servers.
+    /// How the config may change; only for configs of servers.
     pub mode: Mode,
-    /// What reads it; only for keys of servers.
+    /// What reads the config; only for configs of servers.
     pub reader: Reader,
     /// True for a key that DescribeConfigs shows only where it is set.
     pub internal: bool,
     /// The value in the files that Kafka ships, for keys of brokers where it is not the default.
     pub shipped: Option<&'static str>,
-    /// For the manual. Empty for keys that kraftd does not read.
+    /// The description for the manual. Empty for configs that kraftd does not read.
     pub about: &'static str,
     /// The server keys that give a topic key its default, the first one that is set wins.
     pub fallbacks: &'static [&'static str],
@@ -295,7 +295,8 @@ impl Key {
         !prefixes.iter().any(|it| self.name.starts_with(it)) && !others.contains(&self.name)
     }
 
-    /// Whether DescribeConfigs knows its type. As in Java, the values of other keys are masked.
+    /// Whether DescribeConfigs knows the type of this config. As in Java, the values of other
+    /// configs are masked.
     #[must_use]
     pub fn is_described(&self) -> bool {
         self.is_in_java() || self.name.starts_with("kraftd.")
@@ -338,7 +339,7 @@ pub enum Reach {
     Node,
     /// Without a prefix, or as `listener.name.LISTENER.KEY`.
     Listener,
-    /// The same, and as `listener.name.LISTENER.MECHANISM.KEY`.
+    /// Like [`Self::Listener`], and also as `listener.name.LISTENER.MECHANISM.KEY`.
     Mechanism,
     /// Only as `listener.name.LISTENER.MECHANISM.KEY`.
     MechanismOnly,

@@ -9,19 +9,19 @@ use crate::types::{ApiError, ErrorCode};
 /// A value that has the type of its key.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
-    /// Of [`Kind::Boolean`].
+    /// A value of [`Kind::Boolean`].
     Boolean(bool),
-    /// Of the three integer types.
+    /// A value of one of the three integer types.
     Number(i64),
-    /// Of [`Kind::Double`].
+    /// A value of [`Kind::Double`].
     Double(f64),
-    /// Of [`Kind::List`].
+    /// A value of [`Kind::List`].
     List(Vec<String>),
-    /// Of the textual types.
+    /// A value of one of the textual types.
     Text(String),
 }
 
-/// As Java writes it after reading it.
+/// Formats the value as Java writes it after reading it.
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -223,7 +223,7 @@ fn out_of_range(rule: Rule, number: i64) -> Option<String> {
     }
 }
 
-/// `partition:broker`, or nothing.
+/// Whether `text` is `partition:broker`, or empty.
 fn is_replica(text: &str) -> bool {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
     let pair = text.split_once(':');
