@@ -9,8 +9,8 @@ use crate::records::control::{
 };
 use crate::types::{NodeId, Offset, ReplicaKey};
 
-/// Nodes write three in a batch. A small compressed batch could contain millions, which would be in
-/// memory together.
+/// The most control records in one batch. Nodes write three. A small compressed batch could contain
+/// millions, which would be in memory together.
 const BATCH_RECORDS_MAX: u32 = 1000;
 
 /// The types up to this one end transactions of producers, and never occur in a metadata log.

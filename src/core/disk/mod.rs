@@ -167,9 +167,9 @@ pub struct SnapshotPart {
 #[derive(Clone, Debug)]
 pub struct SnapshotOrder {
     pub id: OffsetAndEpoch,
-    /// Timestamp of the newest batch that it covers.
+    /// The timestamp of the newest batch that the snapshot covers.
     pub last_timestamp: Timestamp,
-    /// Timestamp of its own batches.
+    /// The timestamp of the snapshot's own batches.
     pub timestamp: Timestamp,
     /// `kraft.version` and voters, if they are in the log.
     pub control: Vec<crate::records::ControlRecord>,
@@ -211,7 +211,7 @@ pub struct Recovered {
     pub epochs: Vec<(Epoch, Offset)>,
     /// Snapshots, ascending, without the bootstrap snapshot 0-0.
     pub snapshots: Vec<OffsetAndEpoch>,
-    /// The same with size and age, including the bootstrap snapshot, for retention.
+    /// The snapshots with their size and age, including the bootstrap snapshot, for retention.
     pub stored: Vec<StoredSnapshot>,
     pub log_bytes: u64,
     /// The free space of the disk, if the file system reports it.
