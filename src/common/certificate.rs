@@ -2,10 +2,10 @@
 
 use kraftd_core::types::Timestamp;
 
-/// The worst last.
+/// Whether a certificate stays valid, the worst state last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Validity {
-    /// Also for a listener without TLS.
+    /// The certificate needs no renewal yet, or the listener has no TLS.
     Lasts,
     /// The certificate is overdue for a renewal.
     Ends {

@@ -1,12 +1,12 @@
 //! What a broker reports of a log directory.
 
-/// Sizes are in bytes.
+/// A log directory, as a broker reports it. Sizes are in bytes.
 #[derive(Clone, Debug, Default)]
 pub struct Directory {
     pub path: String,
-    /// It has failed, and has no sizes.
+    /// Whether the directory has failed. It then has no sizes.
     pub is_offline: bool,
-    /// Of the volume; 0 if the broker does not tell.
+    /// The size of the directory's volume; 0 if the broker does not tell.
     pub total: i64,
     pub free: i64,
     /// Each topic with the index and the size of its replicas, if those were requested.
@@ -20,7 +20,8 @@ impl Directory {
         !self.is_offline && self.total == 0
     }
 
-    /// A broker does not name its volumes, and writes go on while it reads their sizes.
+    /// Whether two directories seem to be on one volume. A broker does not name its volumes, and
+    /// writes go on while it reads their sizes, so their free space may differ a little.
     pub const fn shares_volume(&self, other: &Self) -> bool {
         self.total == other.total && self.free.abs_diff(other.free) <= self.total as u64 >> 16
     }

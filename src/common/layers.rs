@@ -9,11 +9,12 @@ use super::reason::Reason;
 /// What to read of the settings at one broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Question {
-    /// Without any, the question is about the broker itself.
+    /// The topics whose configs to read. Without any, the question is about the broker itself.
     pub topics: Vec<String>,
-    /// `None` for all.
+    /// The configs to read; `None` for all.
     pub keys: Option<&'static [&'static str]>,
-    /// Otherwise each key has one layer, with the value in force.
+    /// Whether to read the synonyms too. Otherwise each config has one layer, with the effective
+    /// value.
     pub with_synonyms: bool,
 }
 

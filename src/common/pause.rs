@@ -4,10 +4,11 @@ use super::reason::Reason;
 
 /// The first and the longest pause after a failure.
 const FAILED_MS: [u64; 2] = [1_000, 30_000];
-/// The same after a refused login or a missing right, which the broker logs each time.
+/// Like [`FAILED_MS`], after rejected credentials or a missing permission, which the broker logs
+/// each time.
 const REFUSED_MS: [u64; 2] = [60_000, 300_000];
 
-/// Doubles with each failure in a row.
+/// A backoff that doubles with each failure in a row.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Pause {
     last_ms: u64,

@@ -18,7 +18,8 @@ pub enum Reason {
     Unsupported,
     /// The fact did not fit into the leader's report.
     Cut,
-    /// A clause. Releases up to 0.5.0 report each of their reasons in this form.
+    /// Any other reason, as a clause. Releases up to 0.5.0 report each of their reasons in this
+    /// form.
     Other(String),
 }
 
@@ -35,16 +36,17 @@ pub enum Right {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FailedCall {
     pub step: CallStep,
-    /// As the system or the peer has worded it, without the address.
+    /// The error message as the system or the peer has worded it, without the address.
     pub error: String,
-    /// `host:port`
+    /// The peer's address, as `host:port`.
     pub address: String,
     /// The peer's certificate has expired.
     pub is_expired: bool,
     /// The client config does not fit the peer: its protocol, a certificate or the credentials.
     /// Reports leave this out.
     pub is_rejection: bool,
-    /// `None` if the peer has responded, or has closed the connection.
+    /// What the failure shows of the peer's port; `None` if the peer has responded, or has closed
+    /// the connection.
     pub symptom: Option<PortSymptom>,
 }
 
