@@ -32,7 +32,7 @@ use crate::types::{
     CallId, Epoch, ErrorCode, Instant, NodeId, Now, Offset, Ticket, Timestamp, Token,
 };
 
-/// See [the module's documentation](super).
+/// A controller or an observer, without its IO. See [the module's documentation](super).
 pub struct Node {
     pub(super) raft: Raft,
     pub(super) settings: Settings,
@@ -43,27 +43,30 @@ pub struct Node {
     pub(super) registrar: Registrar,
     pub(super) activation: Activation,
     pub(super) leading: Leading,
-    /// The soft state has them while this node is the active controller.
+    /// The prober of broker listeners while this node is a standby. On the active controller, the
+    /// soft state owns it.
     pub(super) ports: PortProber,
     pub(super) audit: AuditLog,
     pub(super) propagation: Propagation,
-    /// Set if periodic work failed and ended the last leadership of this node: how often it was
-    /// skipped since.
+    /// How often this node has skipped periodic work with invalid records. `Some` only if such work
+    /// has ended its last leadership.
     pub(super) skipped_work: Option<u64>,
-    /// Committed batches in memory wait for the next [`Event::WakeUp`].
+    /// Whether the replay of committed batches from memory continues at the next [`Event::WakeUp`].
     pub(super) is_replay_paused: bool,
     pub(super) counters: Counters,
     vitals: Vitals,
+    /// Whether a graceful shutdown has begun.
     pub(super) stopping: bool,
+    /// Whether a fatal error has stopped this node, so that it ignores all events.
     pub(super) halted: bool,
 }
 
 impl Node {
-    /// The first event must be [`Event::WakeUp`].
+    /// Creates a controller. Its first event must be [`Event::WakeUp`].
     pub fn new(parts: Parts) -> Self {
         let supported = parts.settings.supported_features.get(METADATA_VERSION);
         let metadata_version_max = supported.map_or(i16::MAX, |(_, max)| *max);
-        Self::with(
+        Self::with_policy(
             parts,
             Policy::Strict {
                 metadata_version_max,
@@ -72,30 +75,34 @@ impl Node {
         )
     }
 
-    /// A node that is not a controller: it never registers, and skips records that it cannot apply.
-    /// `incomplete` has those of the first image.
+    /// Creates an observer, which never registers and skips records that it cannot apply.
+    /// `incomplete` describes the records that the initial image already lacks.
     pub fn observer(parts: Parts, incomplete: Option<Incomplete>) -> Self {
         log_skipped(incomplete.as_ref(), None);
-        Self::with(parts, Policy::Skip, incomplete)
+        Self::with_policy(parts, Policy::Skip, incomplete)
     }
 
+    /// Whether this node was created with [`Self::observer`].
     pub fn only_observes(&self) -> bool {
         self.metadata.working().policy() == Policy::Skip
     }
 
-    fn with(parts: Parts, policy: Policy, incomplete: Option<Incomplete>) -> Self {
-        let newest = parts
+    fn with_policy(parts: Parts, policy: Policy, incomplete: Option<Incomplete>) -> Self {
+        // The snapshot at offset 0 is the bootstrap snapshot, which has no records of the log.
+        let newest_snapshot = parts
             .stored
             .snapshots
             .last()
-            .filter(|it| it.id.offset > Offset::ZERO);
-        let timestamp = newest
-            .and_then(|it| it.last_timestamp)
+            .filter(|snapshot| snapshot.id.offset > Offset::ZERO);
+        let timestamp = newest_snapshot
+            .and_then(|snapshot| snapshot.last_timestamp)
             .unwrap_or(Timestamp(0));
-        let first = NodeImage::new(parts.image, parts.image_end, timestamp, incomplete, policy);
+        let first_image =
+            NodeImage::new(parts.image, parts.image_end, timestamp, incomplete, policy);
+
         Self {
-            start_check: StartCheck::new(&first, parts.raft.log_end()),
-            metadata: Metadata::new(first, parts.own_log, &parts.raft),
+            start_check: StartCheck::new(&first_image, parts.raft.log_end()),
+            metadata: Metadata::new(first_image, parts.own_log, &parts.raft),
             propagation: Propagation::new(parts.settings.propagation_wait_ms),
             raft: parts.raft,
             settings: parts.settings,
@@ -127,10 +134,16 @@ impl Node {
         if self.halted {
             return;
         }
-        let (check, log_end) = (&mut self.start_check, self.raft.log_end());
-        let Some(event) = check.admit(event, log_end, &mut self.disk, effects) else {
+
+        // While the log is checked at the start, only disk completions get through.
+        let log_end = self.raft.log_end();
+        let Some(event) = self
+            .start_check
+            .admit(event, log_end, &mut self.disk, effects)
+        else {
             return;
         };
+
         match event {
             Event::Request {
                 ticket,
@@ -165,7 +178,7 @@ impl Node {
                 self.register_self(now, effects);
             }
             Event::SnapshotLoaded(loaded) => self.snapshot_loaded(now, loaded, effects),
-            Event::Broker(sign) => self.observe_broker(now, *sign, effects),
+            Event::Broker(signal) => self.observe_broker(now, *signal, effects),
             Event::LogEnds(answer) => self.log_ends_received(now, &answer),
             Event::SnapshotRequested => self.snapshot_requested(now, effects),
             Event::Shutdown => {
@@ -175,26 +188,30 @@ impl Node {
         }
     }
 
-    /// Call this after the last available event. Proposes the open batch, unless the log is being
-    /// written: the next write waits for that one anyway, and further decisions can join the batch.
+    /// Finishes a group of events; call it after the last available one. It proposes the open
+    /// batch, unless the log is being written: the next write would wait for that write anyway, and
+    /// further decisions can join the batch meanwhile.
     pub fn settle(&mut self, now: Now, effects: &mut Vec<Effect>) {
         if self.raft.is_leader() {
             self.vitals.leader_seen(&self.raft, &mut self.counters, now);
         }
+
         self.watch_ports(now, effects);
         if let Leading::Active { soft, .. } = &mut self.leading {
             let queries = soft.safeguards.take_comparison_queries().into_iter();
             let queries = queries.chain(soft.safeguards.take_monitor_queries());
-            effects.extend(queries.map(|it| Effect::Query(Box::new(it))));
+            effects.extend(queries.map(|query| Effect::Query(Box::new(query))));
             soft.safeguards
                 .drain_comparison_counts_into(&mut self.counters.comparisons);
         }
+
         if !self.disk.is_writing() || self.raft.has_stream_of_writes(now.instant) {
             self.propose_after_linger(now, effects);
         }
         self.release_propagated_replies(now, effects);
     }
 
+    /// Passes a request to the controller or to raft.
     fn request_received(
         &mut self,
         now: Now,
@@ -231,6 +248,7 @@ impl Node {
                 (listener, request)
             }
         };
+
         self.leading.note_fetch(&request, now);
         self.vitals.note_request(&request);
         let fetcher = match &request {
@@ -249,13 +267,16 @@ impl Node {
         }
     }
 
-    /// A broker fetches like a new voter, and the endpoint in the request may be that of any
-    /// controller. Only the registrations show then that the node cannot vote.
+    /// Rejects an AddRaftVoter request for a broker. Raft cannot detect that: a broker fetches like
+    /// a new voter, and the endpoint in the request may be that of any controller. Only the
+    /// registrations show that the node cannot vote.
     fn reject_broker_as_voter(&self, request: &raft::Request) -> Option<Response> {
         let raft::Request::AddVoter(add) = request else {
             return None;
         };
-        let (id, image) = (add.voter.id, &self.metadata.published().image);
+
+        let id = add.voter.id;
+        let image = &self.metadata.published().image;
         let is_broker = image.broker(id).is_some() && !image.controllers().contains_key(&id);
         let can_add = self.raft.is_leader() && self.raft.kraft_version() > 0;
         (is_broker && can_add).then(|| {
@@ -268,6 +289,7 @@ impl Node {
         })
     }
 
+    /// Validates the response of another controller, and passes it to raft.
     fn peer_responded(
         &mut self,
         now: Now,
@@ -276,7 +298,7 @@ impl Node {
         effects: &mut Vec<Effect>,
     ) {
         let outcome = outcome.and_then(validate);
-        let valid_in = match &outcome {
+        let served_in_epoch = match &outcome {
             Ok(PeerResponse::Fetch { response, .. }) => {
                 self.metadata.note_response(response, self.raft.epoch());
                 (response.error == RaftError::None).then_some(response.hint.epoch)
@@ -286,11 +308,14 @@ impl Node {
             }
             _ => None,
         };
+
+        // The response can move raft to a newer epoch, so the epochs are compared afterwards.
         self.drive(now, Input::Answered { call, outcome }, effects);
-        if valid_in == Some(self.raft.epoch()) {
+        if served_in_epoch == Some(self.raft.epoch()) {
             self.vitals.leader_seen(&self.raft, &mut self.counters, now);
         }
-        // Without new records nothing else publishes the state.
+
+        // A response without new records can make the image current, and no commit publishes that.
         if self.metadata.has_become_current(&self.raft) {
             self.publish_again(effects);
         }
@@ -304,13 +329,16 @@ impl Node {
         if self.stopping {
             return self.raft.next_wakeup();
         }
-        let periodic = match &self.leading {
+
+        // `Instant(0)` requests a wake-up at once.
+        let work_due = match &self.leading {
             _ if self.is_replay_paused => Instant(0),
             Leading::Active { soft, .. } if self.can_run_periodic() => self.periodic_due(soft),
             Leading::Activating { .. } if self.can_run_periodic() => Instant(0),
             _ if self.stands_by() => self.ports.due(),
             _ => Instant::NEVER,
         };
+
         let writer = self.leading.writer();
         self.raft
             .next_wakeup()
@@ -318,23 +346,24 @@ impl Node {
             .min(self.registrar.deadline())
             .min(writer.map_or(Instant::NEVER, Writer::deadline))
             .min(self.propagation.deadline())
-            .min(periodic)
+            .min(work_due)
     }
 
     pub const fn raft(&self) -> &Raft {
         &self.raft
     }
 
-    /// The state for readers before the first [`Effect::Publish`].
+    /// The state for readers, which they need before the first [`Effect::Publish`].
     pub const fn published(&self) -> &Published {
         self.metadata.published()
     }
 
-    /// The status, without the connections and the start of the process, which the shell adds. Its
-    /// cost depends only on the number of nodes.
+    /// The status of this node, without its connections and the start time of the process, which
+    /// the shell adds. The cost depends only on the number of nodes.
     pub fn status(&mut self, now: Now) -> Status {
         self.counters.advance(now.instant);
-        let (raft, metadata) = (&self.raft, &self.metadata);
+        let raft = &self.raft;
+        let metadata = &self.metadata;
         let mut status = Status {
             only_observes: self.only_observes(),
             is_stopping: self.stopping,
@@ -344,6 +373,7 @@ impl Node {
             counters: self.counters.clone(),
             ..Status::of_quorum(raft, &self.settings, now)
         };
+
         metadata.describe(&mut status);
         self.snapshots.describe(now, &mut status);
         self.vitals
@@ -351,7 +381,7 @@ impl Node {
         status
     }
 
-    /// This node, or a leader that responds to it.
+    /// The leader, if it is this node or has recently responded to this node.
     pub fn responding_leader(&self, now: Now) -> Option<NodeId> {
         self.vitals
             .responding_leader(&self.raft, &self.snapshots, now)
@@ -362,12 +392,18 @@ impl Node {
         self.counters.busy_us.add(microseconds);
     }
 
-    /// Gives an input to raft, after the records that were decided before, unless they linger.
+    /// Gives an input to raft and executes its outputs.
     pub(super) fn drive(&mut self, now: Now, input: Input, effects: &mut Vec<Effect>) {
-        match self.raft.must_follow_proposals(&input) {
-            true => self.propose(now, effects),
-            false => self.propose_after_linger(now, effects),
+        // Earlier decisions go first. A lingering batch stays open only if the input cannot take
+        // its offsets or drop it.
+        if self.raft.must_follow_proposals(&input) {
+            self.propose(now, effects);
+        } else {
+            self.propose_after_linger(now, effects);
         }
+
+        // Raft cannot read the image, so it first gets the config and the facts that it needs from
+        // it.
         let mut outputs = Vec::new();
         let is_active = self.leading.is_active();
         for setting in leadership_inputs(&self.raft, self.published(), &self.settings, is_active) {
@@ -376,10 +412,12 @@ impl Node {
         if let Some(facts) = histories::input(&self.raft, self.newest_image()) {
             self.raft.handle(now, facts, &mut outputs);
         }
+
         self.raft.handle(now, input, &mut outputs);
         self.execute(now, outputs, effects);
     }
 
+    /// Executes raft's outputs in order. An output that halts the node discards the later ones.
     pub(super) fn execute(&mut self, now: Now, outputs: Vec<Output>, effects: &mut Vec<Effect>) {
         for output in outputs {
             match output {
@@ -436,7 +474,7 @@ impl Node {
                 }
                 Output::LostLeadership { .. } => self.lose_leadership(effects),
                 Output::TwoLeaders { epoch, leaders } => {
-                    return self.halt(two_leaders(epoch, leaders), None, effects);
+                    return self.halt(two_leaders_message(epoch, leaders), None, effects);
                 }
                 Output::OtherQuorum { member } => {
                     return self.halt(other_quorum(member), None, effects);
@@ -452,6 +490,8 @@ impl Node {
         }
     }
 
+    /// Sends a response of raft, after adding the parts of the local status that raft does not
+    /// know.
     fn raft_replied(
         &mut self,
         now: Now,
@@ -460,21 +500,24 @@ impl Node {
         effects: &mut Vec<Effect>,
     ) {
         if let Response::DescribeQuorum(described) = &mut response
-            && let Some(own) = &mut described.local_status
+            && let Some(local_status) = &mut described.local_status
         {
-            own.notes = self.notes(now);
-            own.topics = self.topics_of_split();
+            local_status.notes = self.notes(now);
+            local_status.topics = self.topics_of_split();
         }
         if let Response::Vote(vote) = &mut response
-            && let Some(own) = &mut vote.local_status
+            && let Some(local_status) = &mut vote.local_status
         {
-            own.members = histories::members(&self.leading, self.metadata.committed().image());
+            local_status.members =
+                histories::members(&self.leading, self.metadata.committed().image());
         }
+
         self.audit.raft_responded(ticket);
         let answer = Answer::Raft(response);
         effects.push(Effect::Reply { ticket, answer });
     }
 
+    /// Publishes the new state of the quorum, and registers with a new leader if necessary.
     fn quorum_changed(&mut self, now: Now, effects: &mut Vec<Effect>) {
         if !self.raft.is_leader() {
             self.disk.cancel_fetches(effects);
@@ -483,12 +526,14 @@ impl Node {
         self.register_self(now, effects);
     }
 
+    /// Submits a write of raft to the disk. The outputs in `then` wait until it is durable.
     fn write(&mut self, token: Token, write: Write, then: Vec<Output>, effects: &mut Vec<Effect>) {
         self.start_check.note_write(&write);
         if let Write::AppendControl { first, records, .. } = &write {
             let voters = self.raft.voters_at(*first);
             self.audit.control_appended(*first, voters, records);
         }
+
         let command = self.disk.write(token, write, then);
         if let Command::Append {
             first,
@@ -497,11 +542,12 @@ impl Node {
             ..
         } = &command
         {
-            let records = match self.raft.is_leader() {
-                true => &mut self.counters.appended_records,
-                false => &mut self.counters.fetched_records,
+            let record_counter = if self.raft.is_leader() {
+                &mut self.counters.appended_records
+            } else {
+                &mut self.counters.fetched_records
             };
-            records.add(end.0.abs_diff(first.0));
+            record_counter.add(end.0.abs_diff(first.0));
             self.snapshots.log_appended(batches.len());
         }
         effects.push(Effect::Disk(command));
@@ -551,19 +597,22 @@ impl Node {
         }
     }
 
+    /// Tells raft that a write is durable, and executes the outputs that waited for it.
     fn written(&mut self, now: Now, token: Token, effects: &mut Vec<Effect>) {
-        let Some((raft_token, then)) = self.disk.written(token) else {
+        let Some((raft_token, waiting_outputs)) = self.disk.written(token) else {
             return self.halt_for_completion(token, effects);
         };
         self.drive(now, Input::Written(raft_token), effects);
-        self.execute(now, then, effects);
+        self.execute(now, waiting_outputs, effects);
     }
 
+    /// Halts because the disk has completed a command that this node is not waiting for.
     fn halt_for_completion(&mut self, token: Token, effects: &mut Vec<Effect>) {
         let reason = format!("The disk reported an unexpected completion (bug): {token:?}");
         self.halt(reason, None, effects);
     }
 
+    /// Passes the batches that the disk has read to the fetch, replay or check that asked for them.
     fn read(&mut self, now: Now, token: Token, batches: Bytes, effects: &mut Vec<Effect>) {
         match self.disk.end_read(token) {
             Some(Reading::Fetch {
@@ -581,7 +630,7 @@ impl Node {
         }
     }
 
-    /// Stops the process. `record`: the committed record that caused it.
+    /// Stops the process. `record` is the offset of the record that has caused this, if any.
     pub(super) fn halt(
         &mut self,
         reason: String,
@@ -594,7 +643,7 @@ impl Node {
     }
 }
 
-fn two_leaders(epoch: Epoch, [first, second]: [NodeId; 2]) -> String {
+fn two_leaders_message(epoch: Epoch, [first, second]: [NodeId; 2]) -> String {
     format!(
         "Epoch {epoch} has two leaders, node {first} and node {second}, so their logs can diverge \
          unnoticed. One of the two nodes has lost its data, or leads another quorum with the same \

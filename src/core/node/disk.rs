@@ -13,42 +13,46 @@ use crate::raft::{
 use crate::records::batch::BatchBuilder;
 use crate::types::{ErrorCode, Offset, Ticket, Token};
 
-/// Limit of the open reads, so that the core never waits for space in the disk's queue. Peers may
-/// disconnect before their reads complete.
+/// The limit of open reads, so that the core never waits for space in the disk's queue. The number
+/// of connections does not bound them, because peers can disconnect before their reads complete.
 pub(super) const READINGS_MAX: usize = 1_000;
 
-/// So many open writes show a disk that falls behind, long before its queue is full.
+/// With this many open writes, the disk counts as falling behind, long before its queue is full.
 pub(super) const BACKLOG_WRITES: usize = 16;
 
-/// Limit of the durable batches in memory: about ten slices. A replica that is further behind gets
-/// its records from the page cache.
+/// The limit of durable batches in memory: about ten steps with the most partition changes
+/// (`Settings::slice`). A replica that is further behind gets its records from the page cache.
 const TAIL_BYTES_MAX: usize = 1 << 20;
 
 /// A write that is not durable yet.
 struct OpenWrite {
-    /// Log end after an append.
+    /// The log end offset after this write, if it is an append.
     end: Option<Offset>,
+    /// The token by which raft knows this write.
     raft_token: Token,
-    then: Vec<Output>,
+    /// The outputs of raft that wait until this write is durable.
+    waiting_outputs: Vec<Output>,
 }
 
 /// The purpose of an open read.
 pub(super) enum Reading {
+    /// The records complete the response to a Fetch request.
     Fetch {
         ticket: Ticket,
         response: FetchResponse,
         from: Offset,
     },
+    /// The bytes complete the response to a FetchSnapshot request.
     Snapshot {
         ticket: Ticket,
         response: FetchSnapshotResponse,
         position: i64,
     },
-    /// Replay committed batches from this offset on.
+    /// This node replays the committed batches from this offset on.
     Replay { from: Offset },
-    /// Check the log before the first event.
+    /// This node checks its log before it handles the first event.
     StartCheck,
-    /// Leadership was lost, and the requester was notified.
+    /// The read was for a fetch that already has its response, because the leadership was lost.
     Cancelled,
 }
 
@@ -56,7 +60,7 @@ pub(super) enum Reading {
 #[derive(Clone, Copy)]
 pub(super) struct ReadRange {
     pub(super) from: Offset,
-    /// Exclusive.
+    /// The end offset of the range, exclusive.
     pub(super) until: Offset,
     pub(super) max_bytes: usize,
 }
@@ -79,7 +83,7 @@ impl DiskQueue {
         }
     }
 
-    fn token(&mut self) -> Token {
+    fn next_token(&mut self) -> Token {
         self.last_token += 1;
         Token(self.last_token)
     }
@@ -102,10 +106,11 @@ impl DiskQueue {
         self.tail.batch(first)
     }
 
-    /// The command for a write of raft.
+    /// Turns a write of raft into a disk command, and tracks it until it is durable. The outputs in
+    /// `then` wait for that.
     pub(super) fn write(&mut self, raft_token: Token, write: Write, then: Vec<Output>) -> Command {
-        // The disk has its own tokens, because it also gets reads.
-        let token = self.token();
+        // The disk cannot use raft's tokens, because it also gets reads, which raft does not know.
+        let token = self.next_token();
         let command = match write {
             Write::Append {
                 first,
@@ -142,7 +147,7 @@ impl DiskQueue {
             Write::Truncate { end } => {
                 self.tail.truncate(end);
                 for write in self.writes.values_mut() {
-                    write.end = write.end.map(|it| it.min(end));
+                    write.end = write.end.map(|append_end| append_end.min(end));
                 }
                 Command::Truncate { token, end }
             }
@@ -150,6 +155,9 @@ impl DiskQueue {
             Write::Restart { at } => Command::RestartLog { token, at },
             Write::QuorumState(state) => Command::SaveQuorumState { token, state },
         };
+
+        // A read of the disk may not see an append before it is durable, so the batches stay in
+        // memory.
         let end = match &command {
             Command::Append { end, batches, .. } => {
                 self.tail.append(batches.clone());
@@ -160,22 +168,24 @@ impl DiskQueue {
         let write = OpenWrite {
             end,
             raft_token,
-            then,
+            waiting_outputs: then,
         };
         self.writes.insert(token, write);
         command
     }
 
-    /// Returns raft's token, and the outputs that waited; `None` without such a write.
+    /// Completes a write. Returns raft's token and the outputs that waited for it, or `None` if no
+    /// such write is open.
     pub(super) fn written(&mut self, token: Token) -> Option<(Token, Vec<Output>)> {
         let write = self.writes.remove(&token)?;
         if let Some(end) = write.end {
             self.tail.trim(end);
         }
-        Some((write.raft_token, write.then))
+        Some((write.raft_token, write.waiting_outputs))
     }
 
-    /// A snapshot replaces the log: open appends are lost with the old one.
+    /// Forgets the batches in memory and the ends of open appends, because a snapshot replaces the
+    /// log.
     pub(super) fn forget_log(&mut self) {
         self.tail.clear();
         for write in self.writes.values_mut() {
@@ -184,7 +194,7 @@ impl DiskQueue {
     }
 
     pub(super) fn begin_read(&mut self, purpose: Reading) -> Token {
-        let token = self.token();
+        let token = self.next_token();
         self.readings.insert(token, purpose);
         token
     }
@@ -193,7 +203,8 @@ impl DiskQueue {
         self.readings.remove(&token)
     }
 
-    /// Returns the reply to FetchSnapshot; `None` without such a read.
+    /// Completes a read of a snapshot. Returns the reply to its FetchSnapshot request, or `None` if
+    /// no such read is open.
     pub(super) fn snapshot_read(&mut self, token: Token, chunk: SnapshotChunk) -> Option<Effect> {
         let Some(Reading::Snapshot {
             ticket,
@@ -203,6 +214,7 @@ impl DiskQueue {
         else {
             return None;
         };
+
         let error = RaftError::Partition;
         match chunk {
             SnapshotChunk::Bytes { size, bytes } => {
@@ -214,17 +226,18 @@ impl DiskQueue {
             }
             SnapshotChunk::NotFound => response.error = error(ErrorCode::SnapshotNotFound),
             SnapshotChunk::OutOfRange => response.error = error(ErrorCode::PositionOutOfRange),
-            // Followers repeat the request after a while.
+            // The follower repeats its request after a while.
             SnapshotChunk::Failed(reason) => {
                 tracing::error!("Cannot serve a snapshot: {reason}");
                 response.error = error(ErrorCode::KafkaStorageError);
             }
         }
+
         let answer = Answer::Raft(Response::FetchSnapshot(response));
         Some(Effect::Reply { ticket, answer })
     }
 
-    /// This node no longer leads.
+    /// Responds to all fetches that wait for the disk, because this node no longer leads.
     pub(super) fn cancel_fetches(&mut self, effects: &mut Vec<Effect>) {
         for reading in self.readings.values_mut() {
             let Reading::Fetch {
@@ -242,6 +255,7 @@ impl DiskQueue {
         }
     }
 
+    /// Completes a fetch response with records from memory, or starts a read of the disk for them.
     pub(super) fn serve_fetch(
         &mut self,
         ticket: Ticket,
@@ -260,6 +274,8 @@ impl DiskQueue {
             };
             return self.submit_read(range, reading, effects);
         }
+
+        // With too many open reads, the response has no records, and the replica fetches again.
         let records = records.unwrap_or_default();
         let answer = Answer::Raft(raft.fetch_with(response, from, records));
         effects.push(Effect::Reply { ticket, answer });
@@ -280,6 +296,8 @@ impl DiskQueue {
         }));
     }
 
+    /// Starts the read for a FetchSnapshot response, or rejects the request if too many reads are
+    /// open.
     pub(super) fn serve_snapshot(
         &mut self,
         ticket: Ticket,
@@ -293,6 +311,7 @@ impl DiskQueue {
             let answer = Answer::Raft(Response::FetchSnapshot(response));
             return effects.push(Effect::Reply { ticket, answer });
         }
+
         let id = response.id;
         let reading = Reading::Snapshot {
             ticket,

@@ -1,4 +1,4 @@
-//! What raft must know of the metadata when a cluster has two histories or two quorums.
+//! What raft must know of the metadata when a cluster has conflicting metadata logs or two quorums.
 
 use std::collections::BTreeSet;
 
@@ -8,23 +8,28 @@ use crate::raft::{Input, Raft};
 use crate::types::conflict::{Member, Registration};
 use crate::types::{NodeId, Uuid};
 
-/// The input that raft waits for, if any. `image` is the newest one of the log.
+/// The facts about the metadata that raft is waiting for, if any. `image` is the newest image of
+/// the local log.
 pub(super) fn input(raft: &Raft, image: &Image) -> Option<Input> {
     if raft.needs_brokers_with_replicas() {
-        let replicas = image.partitions().flat_map(|found| found.state.replicas());
-        let ids: BTreeSet<NodeId> = replicas.copied().map(NodeId).collect();
-        let holders = ids.into_iter().map(|broker| Registration {
+        let replicas = image
+            .partitions()
+            .flat_map(|partition| partition.state.replicas());
+        let broker_ids: BTreeSet<NodeId> = replicas.copied().map(NodeId).collect();
+        let registrations = broker_ids.into_iter().map(|broker| Registration {
             broker,
             incarnation: image
                 .broker(broker)
-                .map_or(Uuid::nil(), |known| known.incarnation),
+                .map_or(Uuid::nil(), |registered| registered.incarnation),
         });
-        return Some(Input::BrokersWithReplicas(holders.collect()));
+        return Some(Input::BrokersWithReplicas(registrations.collect()));
     }
+
     (raft.is_unused_sole_voter() && image.topic_count() > 0).then_some(Input::HasTopics)
 }
 
-/// `None` unless this node is the active controller.
+/// The registered brokers, each with whether the active controller has heard from it. `None` unless
+/// this node is the active controller.
 pub(super) fn members(leading: &Leading, committed: &Image) -> Option<Vec<Member>> {
     let Leading::Active { soft, .. } = leading else {
         return None;
@@ -40,6 +45,7 @@ pub(super) fn members(leading: &Leading, committed: &Image) -> Option<Vec<Member
     })))
 }
 
+/// The message with which a sole voter halts when it finds that `member` belongs to another quorum.
 pub(super) fn other_quorum(member: NodeId) -> String {
     format!(
         "This node is the only voter of a quorum without topics, but node {member} belongs to \
@@ -51,6 +57,7 @@ pub(super) fn other_quorum(member: NodeId) -> String {
     )
 }
 
+/// The message with which a node halts when `voters` come from another run of a restore.
 pub(super) fn other_run(voters: &[NodeId]) -> String {
     format!(
         "The directory of this node comes from a different run of `kraftd move` or `kraftd \

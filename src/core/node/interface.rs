@@ -35,25 +35,26 @@ pub enum Event {
         call: CallId,
         outcome: Result<PeerAnswer, CallFault>,
     },
-    /// The connection for this request is one step further.
+    /// The connection for this request has completed another step of its setup.
     Connecting(CallId),
     /// More bytes of a long response arrived.
     Receiving(CallId),
     /// A connection to another controller is open.
     PeerFound {
         peer: NodeId,
-        /// Whether it supports the pre-vote (KIP-996).
+        /// Whether the peer supports pre-votes (KIP-996).
         pre_vote: bool,
     },
     /// Another controller closed or refused a connection.
     PeerLost { peer: NodeId },
-    /// A connection to another controller failed in another way, as with an unknown host name.
+    /// A connection to another controller failed without being closed or refused, for example
+    /// because its host name is unknown.
     PeerUnreachable { peer: NodeId },
     /// The result of [`Effect::Register`].
     Registered(Result<ErrorCode, CallFault>),
     /// The result of [`Effect::LoadSnapshot`].
     SnapshotLoaded(Result<Box<Loaded>, FailedLoad>),
-    /// What the sockets show of a broker.
+    /// Evidence from the network for or against the crash of a broker.
     Broker(Box<CrashSignal>),
     /// The result of [`Effect::Query`].
     LogEnds(Box<LogAnswer>),
@@ -66,9 +67,9 @@ pub enum Event {
 /// A request for the core.
 #[derive(Clone, Debug)]
 pub enum Request {
-    /// For the metadata partition.
+    /// A request of the Raft protocol, for the metadata partition.
     Raft {
-        /// The listener that received it.
+        /// The name of the listener that received the request.
         listener: Arc<str>,
         request: raft::Request,
     },
@@ -78,9 +79,9 @@ pub enum Request {
         context: Box<controller::Context>,
         request: raft::Request,
     },
-    /// For the active controller.
+    /// A request that only the active controller can decide.
     Controller {
-        /// API version.
+        /// The API version of the request.
         version: i16,
         context: Box<controller::Context>,
         request: controller::Request,
@@ -98,11 +99,11 @@ pub enum Answer {
 #[derive(Clone, Debug)]
 pub enum PeerAnswer {
     Raft(raft::Response),
-    /// ApiVersions: the supported range of kraft.version, both inclusive.
+    /// An ApiVersions response, with the lowest and highest supported kraft.version.
     Versions(Option<(u16, u16)>),
-    /// ApiVersions without the APIs of a voter, as a broker sends it.
+    /// An ApiVersions response without the APIs of a voter, as a broker sends it.
     NoController,
-    /// ControllerRegistration: code and message.
+    /// A ControllerRegistration response, with its error code and message.
     Registered(ErrorCode, Option<String>),
 }
 
@@ -120,7 +121,7 @@ impl PeerAnswer {
     }
 }
 
-/// A command for the shell, which executes them in order.
+/// A command for the shell, which executes the effects of a step in order.
 #[derive(Debug)]
 pub enum Effect {
     Reply {
@@ -143,20 +144,20 @@ pub enum Effect {
         to: Peer,
         registration: Box<Registration>,
     },
-    /// Try the port of a broker; [`Event::Broker`] with the result follows.
+    /// Probe the listener of a broker; [`Event::Broker`] with the result follows.
     Probe(Box<PortProbe>),
     /// Query a broker for the log ends of its replicas; [`Event::LogEnds`] follows.
     Query(Box<LogQuery>),
-    /// A request to this node timed out: close the connection.
+    /// Close the connection to this peer, because a request to it has timed out.
     Hangup(PeerName),
     /// Keep connections to exactly these nodes open.
     KeepOpen(Vec<Peer>),
-    /// Readers use this state from now on.
+    /// Give this state to all readers, in place of the previous one.
     Publish(Box<Published>),
-    /// Stop the process at once: to continue could damage metadata.
+    /// Stop the process at once, because continuing could damage the metadata.
     Halt {
         reason: String,
-        /// The committed record that caused it.
+        /// The offset of the record that has caused the halt, if any.
         record: Option<Offset>,
     },
     /// The process may exit after the effects before this one.
@@ -177,7 +178,7 @@ impl Effect {
 pub(super) struct RequestMeta {
     pub(super) ticket: Ticket,
     pub(super) arrived: Instant,
-    /// API version.
+    /// The API version of the request.
     pub(super) version: i16,
     pub(super) context: Box<controller::Context>,
 }
@@ -187,21 +188,21 @@ pub(super) struct RequestMeta {
 pub struct Published {
     /// The committed metadata as of `end`.
     pub image: Image,
-    /// Exclusive.
+    /// The end offset of the records in `image`, exclusive.
     pub end: Offset,
-    /// Epoch of the last record in `image`.
+    /// The epoch of the last record in `image`.
     pub last_epoch: Epoch,
-    /// Timestamp of the last batch in `image`.
+    /// The timestamp of the last batch in `image`.
     pub last_timestamp: Timestamp,
     /// Whether `image` lacks the changes of a metadata transaction that is open at `end`.
     pub has_open_transaction: bool,
-    /// End of the last snapshot that replaced the log. Records below it that are still on disk may
-    /// never have been committed.
+    /// The end offset of the last snapshot that replaced the log. Records below it that are still
+    /// on disk may never have been committed.
     pub replaced_end: Offset,
-    /// Records below it may be deleted.
+    /// The log start offset. Records below it may be deleted.
     pub log_start: Offset,
-    /// End of the decision that last changed the finalized features, exclusive. Brokers and clients
-    /// use the offset before it as the epoch of the features.
+    /// The end offset of the decision that last changed the finalized features, exclusive. Brokers
+    /// and clients use the offset before it as the epoch of the features.
     pub features_end: Offset,
     pub role: RoleName,
     pub leader: Option<NodeId>,
@@ -212,19 +213,20 @@ pub struct Published {
     pub kraft_version: i16,
     /// Whether this node is the active controller.
     pub active: bool,
-    /// Whether `image` has reached the high watermark that this node found as the leader, or that
-    /// the leader reported, since the process started. Until then ACLs and credentials may be
-    /// missing. It stays true if the image lags later, like in Kafka's authorizer; only a snapshot
-    /// of the leader resets it.
+    /// Whether `image` has caught up since the process started: it has reached the high watermark
+    /// of this node as the leader, or the one that the leader reported. Until then, ACLs and
+    /// credentials may be missing. As in Kafka's authorizer, it stays true if the image lags later.
+    /// Only a snapshot of the leader resets it.
     pub is_current: bool,
-    /// The records come from the files of another node, and may not be committed.
+    /// Whether the records come from the files of another node, and so may not be committed.
     pub is_provisional: bool,
-    /// See [`Parts::own_log`]. `None` once `image` is current or comes from the leader's snapshot.
+    /// The image with the ACLs and credentials of the whole local log ([`Parts::own_log`]). `None`
+    /// once `image` is current or comes from the leader's snapshot.
     pub own_log: Option<Image>,
 }
 
 impl Published {
-    /// The state before the start.
+    /// The empty state that readers see before the node has started.
     pub fn nothing() -> Self {
         Self {
             image: Image::empty(),
@@ -247,19 +249,19 @@ impl Published {
         }
     }
 
-    /// The image for logins and permissions between controllers. They need it before there is a
-    /// leader, and so before the committed image is known.
+    /// The image for authentication and authorization between controllers. They need it before
+    /// there is a leader, and so before the committed image is known.
     pub fn quorum_access(&self) -> &Image {
         self.own_log.as_ref().unwrap_or(&self.image)
     }
 }
 
-/// A snapshot of the leader, replayed.
+/// A snapshot from the leader that the shell has replayed into an image.
 #[derive(Debug)]
 pub struct Loaded {
     pub stored: StoredSnapshot,
     pub image: Image,
-    /// kraft.version and voters; empty at kraft.version 0.
+    /// The snapshot's control records with kraft.version and the voters. Empty at kraft.version 0.
     pub control: Vec<ControlRecord>,
     /// The records that an observer skipped.
     pub incomplete: Option<Incomplete>,
@@ -273,18 +275,18 @@ pub struct FailedLoad {
     pub reason: String,
 }
 
-/// The parts of a node at its start.
+/// Everything that a node needs at its start.
 pub struct Parts {
     pub raft: Raft,
     /// The image of the newest snapshot, or the empty one.
     pub image: Image,
-    /// End of the records in `image`, exclusive.
+    /// The end offset of the records in `image`, exclusive.
     pub image_end: Offset,
     /// `image` with the ACLs and SCRAM credentials of the whole log on disk, committed or not;
     /// `None` if they are not needed.
     pub own_log: Option<Image>,
     pub snapshots: SnapshotRules,
-    /// Snapshots and log on disk.
+    /// The snapshots and the size of the log on disk.
     pub stored: StoredFiles,
     pub settings: Settings,
     /// Records that the first active controller of an empty log writes.

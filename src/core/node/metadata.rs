@@ -18,18 +18,22 @@ use crate::types::{Epoch, NodeId, Now, Offset};
 
 /// Why a replay stopped.
 pub(super) enum Stop {
-    /// No more batches.
+    /// All given batches are replayed.
     AtEnd,
-    /// Not the whole next batch is committed.
+    /// The next batch is not completely committed.
     NotCommitted,
 }
 
+/// The working, committed and published images of a node, with its high watermark.
 pub(super) struct Metadata {
-    /// On the leader the image with uncommitted records, else like `committed`.
+    /// On the leader, the image with the uncommitted records. On other nodes, the image into which
+    /// committed records are replayed.
     working: NodeImage,
+    /// The image of the committed records that were published last, including an open transaction.
     committed: NodeImage,
+    /// The state that readers see.
     published: Published,
-    /// All records below it are committed.
+    /// All records below this offset are committed.
     high_watermark: Offset,
     /// The high watermark that the leader reported last.
     reported: Option<Offset>,
@@ -38,22 +42,24 @@ pub(super) struct Metadata {
 }
 
 impl Metadata {
-    /// `first` is the image of the newest snapshot. See [`super::Parts::own_log`].
-    pub(super) fn new(first: NodeImage, own_log: Option<Image>, raft: &Raft) -> Self {
-        let end = first.end();
+    /// Starts with `first_image`, the image of the newest snapshot. For `own_log`, see
+    /// [`super::Parts::own_log`].
+    pub(super) fn new(first_image: NodeImage, own_log: Option<Image>, raft: &Raft) -> Self {
+        let end = first_image.end();
         let published = Published {
-            image: first.image().settled().clone(),
+            image: first_image.image().settled().clone(),
             end,
             features_end: end,
             own_log,
             last_epoch: raft.epoch_of(end.prev()),
-            last_timestamp: first.timestamp(),
+            last_timestamp: first_image.timestamp(),
             log_start: raft.log_start(),
             ..Published::nothing()
         };
+
         Self {
-            working: first.clone(),
-            committed: first,
+            working: first_image.clone(),
+            committed: first_image,
             published,
             high_watermark: end,
             reported: None,
@@ -77,6 +83,7 @@ impl Metadata {
         self.high_watermark
     }
 
+    /// The high watermark that the leader reported last.
     pub(super) const fn reported(&self) -> Option<Offset> {
         self.reported
     }
@@ -86,7 +93,7 @@ impl Metadata {
         self.working.end() >= self.high_watermark
     }
 
-    /// What a rule of the controller reads.
+    /// The state that a rule of the controller reads.
     pub(super) fn view<'a>(
         &'a self,
         settings: &'a Settings,
@@ -106,14 +113,16 @@ impl Metadata {
         }
     }
 
-    /// All records below `end` are committed. Returns whether that is new.
+    /// Records that all records below `end` are committed. Returns whether the high watermark has
+    /// advanced.
     pub(super) fn raise_high_watermark(&mut self, end: Offset) -> bool {
-        let is_new = end > self.high_watermark;
+        let has_advanced = end > self.high_watermark;
         self.high_watermark = self.high_watermark.max(end);
-        is_new
+        has_advanced
     }
 
-    /// Keeps the high watermark of a valid response that is not older than `epoch`.
+    /// Keeps the high watermark of a fetch response, unless the response has an error or is from
+    /// before `epoch`.
     pub(super) fn note_response(&mut self, response: &FetchResponse, epoch: Epoch) {
         if response.error == RaftError::None
             && response.hint.epoch >= epoch
@@ -130,7 +139,7 @@ impl Metadata {
         self.working.replay_record(record, offset)
     }
 
-    /// The records from `begin` on are one decision.
+    /// Marks the records from `begin` on as one complete decision.
     pub(super) fn end_decision(&mut self, begin: Offset) {
         self.working.end_decision(begin);
     }
@@ -141,32 +150,36 @@ impl Metadata {
         self.working = earlier;
     }
 
-    /// The leadership has ended.
+    /// Returns to the committed image, because the leadership has ended.
     pub(super) fn discard_uncommitted(&mut self) {
         self.elected = Elections::default();
         self.working = self.committed.clone();
     }
 
-    /// Replays the committed ones of these batches on the working image.
+    /// Replays the batches in `bytes` on the working image, as far as they are committed. The error
+    /// has the offset that cannot be replayed, and the reason.
     pub(super) fn replay_batches(&mut self, mut bytes: Bytes) -> Result<Stop, (Offset, String)> {
         loop {
             let next = Batch::take_from(&mut bytes);
-            let next = next.map_err(|fault| (self.working.end(), fault.to_string()))?;
+            let next = next.map_err(|error| (self.working.end(), error.to_string()))?;
             let Some(batch) = next else {
                 return Ok(Stop::AtEnd);
             };
+
             if batch.last_offset() < self.working.end() {
                 continue;
             }
             if batch.last_offset() >= self.high_watermark {
                 return Ok(Stop::NotCommitted);
             }
+
             let elected = self.working.replay_batch(&batch)?;
             self.elected.add(elected);
         }
     }
 
-    /// Continues from an image of committed records. Returns false if it has no new ones.
+    /// Replaces the working image with an image of committed records, if that is ahead. Returns
+    /// whether it was.
     pub(super) fn skip_to(&mut self, image: NodeImage) -> bool {
         let is_ahead = image.end() > self.working.end();
         if is_ahead {
@@ -175,29 +188,31 @@ impl Metadata {
         is_ahead
     }
 
-    /// Continues from a snapshot of the leader. `restarts`: it replaces the log.
-    pub(super) fn adopt_snapshot(&mut self, image: NodeImage, restarts: bool) {
+    /// Replaces the working image with that of the leader's snapshot. `replaces_log` tells whether
+    /// the snapshot also replaces the local log.
+    pub(super) fn adopt_snapshot(&mut self, image: NodeImage, replaces_log: bool) {
         self.working = image;
         if self.working.image().settled().features() == self.published.image.features() {
             self.working.keep_features_end(self.published.features_end);
         }
-        if restarts {
+        if replaces_log {
             self.published.replaced_end = self.working.end();
         }
+
         // The reported high watermark is older than the snapshot.
         self.reported = None;
         self.published.is_current = false;
         self.published.own_log = None;
     }
 
-    /// Whether the published image is current, but does not say so yet.
+    /// Whether the published image has caught up with the quorum, but is not yet marked as current.
     pub(super) fn has_become_current(&self, raft: &Raft) -> bool {
         let published = &self.published;
-        !published.is_current && self.reaches_quorum(&published.image, published.end, raft)
+        !published.is_current && self.has_caught_up(&published.image, published.end, raft)
     }
 
     /// Publishes a committed image, without the changes of an open metadata transaction.
-    /// `last_epoch` is that of its last record.
+    /// `last_epoch` is the epoch of its last record.
     pub(super) fn publish(
         &mut self,
         committed: NodeImage,
@@ -208,12 +223,19 @@ impl Metadata {
     ) -> Effect {
         let end = committed.end();
         tracing::debug!(target: super::LOAD, end = end.0, "Publishing the committed metadata");
-        // Those that a node replays while it catches up are history: every restart would raise the
-        // alarm again.
+
+        // Elections that a node replays while it catches up are not reported. Otherwise every
+        // restart would raise the alarm for old elections again.
         self.elected
             .commit(end, self.published.is_current.then_some(&mut *counters));
+
         let image = committed.image().settled().clone();
-        let is_current = self.published.is_current || self.reaches_quorum(&image, end, raft);
+        let is_current = self.published.is_current || self.has_caught_up(&image, end, raft);
+        let own_log = if is_current {
+            None
+        } else {
+            self.published.own_log.take()
+        };
         self.published = Published {
             features_end: committed.features_end(),
             last_epoch,
@@ -231,31 +253,40 @@ impl Metadata {
             active,
             is_current,
             is_provisional: false,
-            own_log: self.published.own_log.take().filter(|_| !is_current),
+            own_log,
         };
+
         log_skipped(committed.incomplete(), self.committed.incomplete());
         self.committed = committed;
         Effect::Publish(Box::new(self.published.clone()))
     }
 
     /// Whether an image that ends at `end` has all records that are known to be committed. An image
-    /// without a metadata.version does not: the first leader writes the bootstrap records.
-    fn reaches_quorum(&self, image: &Image, end: Offset, raft: &Raft) -> bool {
-        let committed = match raft.is_leader() {
-            true => raft.active_epoch().and_then(|_| raft.high_watermark()),
-            false => self.reported,
+    /// without a metadata.version never counts, because the first leader has yet to write the
+    /// bootstrap records.
+    fn has_caught_up(&self, image: &Image, end: Offset, raft: &Raft) -> bool {
+        // A new leader knows the high watermark only after it has committed a record of its own
+        // epoch.
+        let committed = if raft.is_leader() {
+            raft.active_epoch().and_then(|_| raft.high_watermark())
+        } else {
+            self.reported
         };
         let has_records =
             image.features().metadata_version().is_some() || self.working.incomplete().is_some();
         has_records && committed.is_some_and(|committed| committed <= end)
     }
 
+    /// Adds the state of the metadata to `status`.
     pub(super) fn describe(&self, status: &mut Status) {
         status.is_active = self.published.active;
         status.is_current = self.published.is_current;
         status.high_watermark = status.high_watermark.max(self.reported);
         status.incomplete = self.committed.incomplete().cloned();
-        status.counters.metadata_errors += status.incomplete.as_ref().map_or(0, |it| it.skipped);
+        status.counters.metadata_errors += status
+            .incomplete
+            .as_ref()
+            .map_or(0, |incomplete| incomplete.skipped);
     }
 
     #[cfg(test)]

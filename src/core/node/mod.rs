@@ -1,10 +1,10 @@
 //! The node: consensus, metadata image and controller together, still without IO.
 //!
-//! [`Node::step`] handles an event and returns effects, which the shell executes in order;
+//! [`Node::step`] handles an event and returns effects, which the shell executes in order.
 //! [`Node::next_wakeup`] returns when to call it without an event. One thread runs the node.
 //!
-//! Each state has one owner, which never gets the [`Node`]. The node's own methods connect the
-//! owners, and only they give inputs to raft.
+//! Each part of the state has one owning type, which never gets the whole [`Node`]. The methods of
+//! [`Node`] connect these types, and only they give inputs to raft.
 //!
 //! * The active controller *decides* on the working image, *replays* the records on it, and
 //!   *proposes* them to raft, with those of other requests in one batch. Each reply waits until its
@@ -14,10 +14,10 @@
 //! * Other nodes replay committed batches: from memory, or from the log on disk.
 //! * After a loss of leadership the node returns to the committed image, and all replies that wait
 //!   for a commit fail with NOT_CONTROLLER.
-//! * Every controller registers itself with the active one, like in Kafka.
+//! * Every controller registers itself with the active controller (KIP-919).
 //! * A request with invalid records fails. If periodic work creates invalid records, the node
 //!   resigns; if that happens again, it skips the work.
-//! * Before anything else, the node checks that it can replay its log (`start_check.rs`).
+//! * Before anything else, the node checks that it can replay its log (`load/start_check.rs`).
 //! * A committed record that cannot be replayed stops the process: a restart is safe, a wrong image
 //!   is not. Only [`Node::observer`], which decides nothing, skips it.
 

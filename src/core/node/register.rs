@@ -1,8 +1,8 @@
-//! Registration of this controller with the active one: endpoints and supported features
-//! (KIP-919).
+//! The registration of this controller's endpoints and supported features with the active
+//! controller (KIP-919).
 //!
-//! It repeats, with a growing pause, until the published image contains the incarnation of this
-//! process.
+//! The node repeats it, with a growing backoff, until the published image contains the incarnation
+//! id of this process.
 
 use crate::controller::brokers::register_controller::Registration;
 use crate::image::Image;
@@ -10,29 +10,31 @@ use crate::raft::{CallFault, Peer, Raft};
 use crate::types::features::MetadataVersion;
 use crate::types::{ApiError, Epoch, ErrorCode, Instant, NodeId, Now};
 
-/// Time for the response and then the record. It is longer than the timeout of the request.
+/// How long an attempt waits for its response and then for its record. This is longer than the
+/// timeout of the request.
 const TIMEOUT_MS: u64 = 10_000;
 
-/// The first pause after a failure; it doubles with each one, like in Kafka.
+/// The backoff after the first failure. It doubles with each failure, as in Kafka.
 const RETRY_MS: u64 = 100;
 
-/// The longest pause, like in Kafka.
+/// The longest backoff, which is the same as Kafka's.
 const RETRY_MS_MAX: u64 = 120_000;
 
+/// The state of the retries of the registration.
 #[derive(Clone, Copy, Debug, Default)]
 struct Attempts {
-    /// Epoch of the last attempt: a new leader gets one at once.
+    /// The epoch of the last attempt. In a new epoch, the next attempt starts at once.
     epoch: Option<Epoch>,
     failures: u32,
-    /// No attempt before this time.
+    /// The earliest time for the next attempt.
     retry_at: Option<Instant>,
 }
 
 impl Attempts {
-    fn failed(&mut self, now: Instant) {
-        let pause = RETRY_MS << self.failures.min(20);
+    fn back_off(&mut self, now: Instant) {
+        let backoff_ms = RETRY_MS << self.failures.min(20);
         self.failures += 1;
-        self.retry_at = Some(now.plus_ms(pause.min(RETRY_MS_MAX)));
+        self.retry_at = Some(now.plus_ms(backoff_ms.min(RETRY_MS_MAX)));
     }
 }
 
@@ -40,6 +42,7 @@ impl Attempts {
 pub(super) enum Route {
     /// This node is the active controller.
     Local,
+    /// The request goes to this leader.
     Remote(Peer),
 }
 
@@ -61,16 +64,19 @@ impl Registrar {
         &self.registration
     }
 
+    /// When the next attempt is due.
     pub(super) fn deadline(&self) -> Instant {
         self.attempts.retry_at.unwrap_or(Instant::NEVER)
     }
 
-    /// Whether `image` could contain this process as the controller `id`, but does not.
+    /// Whether the metadata.version of `image` supports controller registrations, and the image
+    /// lacks that of this process as controller `id`.
     pub(super) fn is_missing_in(&self, image: &Image, id: NodeId) -> bool {
         let level = image.features().metadata_version();
-        let known = image.controllers().get(&id);
+        let registered = image.controllers().get(&id);
         level.is_some_and(MetadataVersion::controller_registration)
-            && known.is_none_or(|it| it.incarnation != self.registration.incarnation_id)
+            && registered
+                .is_none_or(|controller| controller.incarnation != self.registration.incarnation_id)
     }
 
     /// Forgets the earlier attempts, and the time of the next one.
@@ -84,34 +90,47 @@ impl Registrar {
         if self.attempts.epoch != Some(epoch) {
             self.reset();
         }
-        if self.attempts.retry_at.is_some_and(|at| at > now) {
+        if self
+            .attempts
+            .retry_at
+            .is_some_and(|retry_at| retry_at > now)
+        {
             return None;
         }
+
+        // Without a known leader no retry is scheduled. The next change of the quorum triggers one.
         self.attempts.retry_at = None;
-        let route = match is_active {
-            true => Route::Local,
-            false => Route::Remote(raft.leader_peer()?),
+        let route = if is_active {
+            Route::Local
+        } else {
+            Route::Remote(raft.leader_peer()?)
         };
+
         tracing::debug!(epoch = epoch.0, "Registering this controller");
         self.attempts.epoch = Some(epoch);
         self.attempts.retry_at = Some(now.plus_ms(TIMEOUT_MS));
         Some(route)
     }
 
+    /// Backs off after this node, as the active controller, has failed to write its own
+    /// registration.
     pub(super) fn failed_locally(&mut self, error: &ApiError, now: Instant) {
-        self.attempts.failed(now);
+        self.attempts.back_off(now);
         tracing::warn!("Cannot register this controller yet: {error}");
     }
 
-    /// See [`super::Event::Registered`].
+    /// Handles the outcome of a registration request ([`super::Event::Registered`]), and backs off
+    /// after a failure.
     pub(super) fn registered(&mut self, now: Now, outcome: Result<ErrorCode, CallFault>) {
-        let state = &mut self.attempts;
+        let attempts = &mut self.attempts;
         if outcome == Ok(ErrorCode::None) {
             tracing::info!("Registered this controller with the active controller");
-            state.failures = 0;
+            attempts.failures = 0;
         } else {
-            let is_normal = matches!(outcome, Ok(ErrorCode::NotController) | Err(_));
-            if is_normal && state.failures < 3 {
+            // These errors are usual during a change of the leader, so the first few get no
+            // warning.
+            let is_transient = matches!(outcome, Ok(ErrorCode::NotController) | Err(_));
+            if is_transient && attempts.failures < 3 {
                 tracing::debug!(?outcome, "Not registered yet");
             } else {
                 let reason: &dyn std::fmt::Display = match &outcome {
@@ -123,7 +142,7 @@ impl Registrar {
                 };
                 tracing::warn!("Cannot register with the active controller: {reason}");
             }
-            state.failed(now.instant);
+            attempts.back_off(now.instant);
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Validation of responses of other controllers, above all of fetched records.
 //!
 //! A leader sends whole batches and cuts the last one by size, so an incomplete batch at the end is
-//! normal. Other faults are damage on the way or on the leader's disk: the batches before them are
-//! accepted, the rest is dropped with a warning and fetched again.
+//! normal. Any other error is corruption on the network or on the leader's disk. The batches before
+//! it are accepted, and the rest is dropped with a warning and fetched again.
 
 use std::fmt::Write as _;
 
@@ -14,11 +14,15 @@ use crate::raft::{CallFault, FetchResponse, FetchedBatch, PeerResponse, Response
 use crate::records::batch::{Batch, HEADER_BYTES, Peek, peek};
 use crate::types::Epoch;
 
-/// # Errors A response without any valid batch is invalid. So the next fetch waits for a backoff,
+/// Checks the response of another controller, and splits fetched records into batches.
+///
+/// # Errors
+/// A response with records but no valid batch is invalid. So the next fetch waits for a backoff,
 /// and the voters replace a leader that sends only invalid batches.
 pub fn validate(answer: PeerAnswer) -> Result<PeerResponse, CallFault> {
     Ok(match answer {
-        // A leader without new records has responded, too.
+        // A fetch response without records also counts, unless it reports a diverging epoch or a
+        // snapshot.
         PeerAnswer::Raft(Response::Fetch(mut response))
             if !response.records.is_empty()
                 || response.diverging.or(response.snapshot).is_none() =>
@@ -30,16 +34,18 @@ pub fn validate(answer: PeerAnswer) -> Result<PeerResponse, CallFault> {
         PeerAnswer::Raft(response) => PeerResponse::Response(response),
         PeerAnswer::Versions(kraft_versions) => PeerResponse::Versions { kraft_versions },
         PeerAnswer::NoController => PeerResponse::NoController,
-        // Not a response to a request of raft.
+        // Raft sends no registration requests, so it cannot get this response.
         PeerAnswer::Registered(..) => return Err(CallFault::Garbage),
     })
 }
 
+/// The valid batches at the front of `records`. Logs why the rest is dropped, and fails if no batch
+/// is valid.
 fn valid_batches(response: &FetchResponse, records: Bytes) -> Result<Vec<FetchedBatch>, CallFault> {
-    let (batches, fault) = split_batches(records, response.hint.epoch);
-    if let Some(fault) = fault {
+    let (batches, error) = split_batches(records, response.hint.epoch);
+    if let Some(error) = error {
         let leader = response.hint.leader.map(|id| id.0);
-        tracing::warn!(leader, "Dropped fetched records: {fault}");
+        tracing::warn!(leader, "Dropped fetched records: {error}");
         if batches.is_empty() {
             return Err(CallFault::Garbage);
         }
@@ -58,26 +64,27 @@ fn split_batches(mut records: Bytes, leader_epoch: Epoch) -> (Vec<FetchedBatch>,
             Ok(Some(batch)) => batches.push(batch),
             Ok(None) => return (batches, None),
             Err(why) => {
-                let fault = format!(
+                let error = format!(
                     "invalid batch at byte {} of {size}: {why}; its header is {}",
                     size - rest.len(),
                     hex(rest.get(..HEADER_BYTES).unwrap_or(&rest))
                 );
-                return (batches, Some(fault));
+                return (batches, Some(error));
             }
         }
     }
 }
 
-/// Returns `None` at the end, or at an incomplete batch after others.
+/// Takes the next batch from `records` and checks it against `previous`. Returns `None` at the end,
+/// or at an incomplete batch that follows others.
 fn next_batch(
     records: &mut Bytes,
-    last: Option<&FetchedBatch>,
+    previous: Option<&FetchedBatch>,
     leader_epoch: Epoch,
 ) -> Result<Option<FetchedBatch>, String> {
     if let Peek::Partial { bytes_needed } = peek(records) {
         // A leader sends at least one whole batch, however large.
-        return match last {
+        return match previous {
             None if !records.is_empty() => Err(format!(
                 "it has at least {bytes_needed} bytes, but only {} were received",
                 records.len()
@@ -85,22 +92,28 @@ fn next_batch(
             _ => Ok(None),
         };
     }
-    let batch = Batch::take_from(records).map_err(|fault| fault.to_string())?;
+
+    let batch = Batch::take_from(records).map_err(|error| error.to_string())?;
     let Some(batch) = batch else {
         return Ok(None);
     };
-    batch.verify_crc().map_err(|fault| fault.to_string())?;
-    // The checksum covers neither the offset nor the epoch.
-    let (first, epoch) = (batch.base_offset(), batch.epoch());
-    if let Some(last) = last {
-        if first != last.end {
+    batch.verify_crc().map_err(|error| error.to_string())?;
+
+    // The checksum covers neither the offset nor the epoch, so they are checked separately.
+    let first = batch.base_offset();
+    let epoch = batch.epoch();
+    if let Some(previous) = previous {
+        if first != previous.end {
             return Err(format!(
                 "it begins at offset {first}, but the previous one ends at {}",
-                last.end
+                previous.end
             ));
         }
-        if epoch < last.epoch {
-            return Err(format!("its epoch {epoch} follows epoch {}", last.epoch));
+        if epoch < previous.epoch {
+            return Err(format!(
+                "its epoch {epoch} follows epoch {}",
+                previous.epoch
+            ));
         }
     }
     if epoch > leader_epoch {
@@ -108,10 +121,12 @@ fn next_batch(
             "its epoch {epoch} is newer than the leader's, {leader_epoch}"
         ));
     }
-    let control = match batch.is_control() {
-        true => disk::control::fetched(&batch)
-            .map_err(|(offset, why)| format!("the control record at offset {offset}: {why}"))?,
-        false => Vec::new(),
+
+    let control = if batch.is_control() {
+        disk::control::fetched(&batch)
+            .map_err(|(offset, why)| format!("the control record at offset {offset}: {why}"))?
+    } else {
+        Vec::new()
     };
     Ok(Some(FetchedBatch {
         first,
@@ -146,8 +161,8 @@ mod tests {
     const LEADER_EPOCH: Epoch = Epoch(i32::MAX);
 
     fn valid(bytes: &[u8]) -> Vec<FetchedBatch> {
-        let (batches, fault) = split_batches(Bytes::copy_from_slice(bytes), LEADER_EPOCH);
-        assert_eq!(fault, None);
+        let (batches, error) = split_batches(Bytes::copy_from_slice(bytes), LEADER_EPOCH);
+        assert_eq!(error, None);
         batches
     }
 
@@ -185,8 +200,8 @@ mod tests {
         let whole = valid(LOG);
         let first = whole[0].bytes.len();
         for cut in first..LOG.len().min(first + 3_000) {
-            let (batches, fault) = split_batches(Bytes::copy_from_slice(&LOG[..cut]), LEADER_EPOCH);
-            assert_eq!(fault, None, "cut at {cut}");
+            let (batches, error) = split_batches(Bytes::copy_from_slice(&LOG[..cut]), LEADER_EPOCH);
+            assert_eq!(error, None, "cut at {cut}");
             let bytes = joined(&batches);
             assert!(LOG.starts_with(&bytes) && bytes.len() <= cut);
         }
@@ -197,9 +212,9 @@ mod tests {
     fn incomplete_only_batch_is_invalid() {
         let first = valid(LOG)[0].bytes.len();
         for cut in [1, 12, 60, 61, first - 1] {
-            let (batches, fault) = split_batches(Bytes::copy_from_slice(&LOG[..cut]), LEADER_EPOCH);
+            let (batches, error) = split_batches(Bytes::copy_from_slice(&LOG[..cut]), LEADER_EPOCH);
             assert!(batches.is_empty());
-            assert!(fault.is_some(), "cut at {cut}");
+            assert!(error.is_some(), "cut at {cut}");
         }
     }
 
@@ -213,7 +228,7 @@ mod tests {
             for byte in 0..batch.bytes.len() {
                 let mut bytes = LOG.to_vec();
                 bytes[start + byte] ^= 1 << (byte % 8);
-                let (batches, fault) = split_batches(Bytes::from(bytes), whole[at].epoch);
+                let (batches, error) = split_batches(Bytes::from(bytes), whole[at].epoch);
                 let accepted = batches.len();
                 if at == 0 && (byte < 8 || (12..16).contains(&byte)) {
                     continue;
@@ -223,7 +238,7 @@ mod tests {
                     accepted == at,
                     "byte {byte} of batch {at}: {accepted} accepted"
                 );
-                assert!(fault.is_some() || length, "byte {byte} of batch {at}");
+                assert!(error.is_some() || length, "byte {byte} of batch {at}");
             }
             start += batch.bytes.len();
         }
@@ -236,9 +251,9 @@ mod tests {
         bytes.extend(data(2, 1));
         let last = bytes.len() - 1;
         bytes[last] ^= 1;
-        let (batches, fault) = split_batches(Bytes::from(bytes.clone()), Epoch(1));
+        let (batches, error) = split_batches(Bytes::from(bytes.clone()), Epoch(1));
         assert_eq!(batches.len(), 1);
-        let why = fault.unwrap();
+        let why = error.unwrap();
         assert!(
             why.starts_with(&format!(
                 "invalid batch at byte {first} of {}:",
@@ -264,11 +279,11 @@ mod tests {
         ] {
             let mut bytes = data(0, 2);
             bytes.extend(second);
-            let (batches, fault) = split_batches(Bytes::from(bytes), Epoch(3));
+            let (batches, error) = split_batches(Bytes::from(bytes), Epoch(3));
             assert_eq!(batches.len(), 1);
             assert!(
-                fault.as_ref().is_some_and(|it| it.contains(why)),
-                "{fault:?}"
+                error.as_ref().is_some_and(|it| it.contains(why)),
+                "{error:?}"
             );
         }
     }
@@ -279,9 +294,9 @@ mod tests {
         builder.push(Some(&[0, 0, 0, 1]), Some(&[0, 0]));
         let mut bytes = data(0, 1);
         bytes.extend_from_slice(builder.build().bytes());
-        let (batches, fault) = split_batches(Bytes::from(bytes), LEADER_EPOCH);
+        let (batches, error) = split_batches(Bytes::from(bytes), LEADER_EPOCH);
         assert_eq!(batches.len(), 1);
-        assert!(fault.unwrap().contains("control record at offset 2"));
+        assert!(error.unwrap().contains("control record at offset 2"));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The newest batches in memory, so that followers rarely need the disk.
 //!
 //! All batches that are not durable are here, because a read of the disk may not see them. The
-//! oldest batches are removed while the limit is exceeded.
+//! oldest durable batches are removed while the size limit is exceeded.
 
 use std::collections::VecDeque;
 
@@ -10,22 +10,22 @@ use bytes::{Bytes, BytesMut};
 use crate::records::batch::Batch;
 use crate::types::Offset;
 
-struct Entry {
+struct CachedBatch {
     first: Offset,
-    /// Exclusive.
+    /// The end offset of the batch, exclusive.
     end: Offset,
     batch: Bytes,
 }
 
-/// Recent batches without gaps.
+/// The most recent batches of the log, with contiguous offsets.
 pub(crate) struct Tail {
-    entries: VecDeque<Entry>,
+    entries: VecDeque<CachedBatch>,
     bytes: usize,
     bytes_max: usize,
 }
 
 impl Tail {
-    /// `bytes_max` limits the durable batches.
+    /// Creates an empty tail. Only batches that are not durable can make it exceed `bytes_max`.
     pub(crate) const fn new(bytes_max: usize) -> Self {
         Self {
             entries: VecDeque::new(),
@@ -34,21 +34,24 @@ impl Tail {
         }
     }
 
-    /// Adds whole batches. If there are invalid bytes, the rest is left to the disk.
+    /// Adds the whole batches in `batches`. It stops at invalid bytes, so the rest can only be read
+    /// from the disk.
     pub(crate) fn append(&mut self, mut batches: Bytes) {
         while let Ok(Some(batch)) = Batch::take_from(&mut batches) {
-            let (first, end) = (batch.base_offset(), batch.end_offset());
+            let first = batch.base_offset();
+            let end = batch.end_offset();
             self.push(first, end, batch.into_bytes());
         }
     }
 
-    /// If there is a gap to the last batch, the earlier batches are removed first.
+    /// Adds one batch. If it does not follow the last batch directly, the earlier batches are
+    /// removed.
     fn push(&mut self, first: Offset, end: Offset, batch: Bytes) {
         if self.entries.back().is_some_and(|last| last.end != first) {
             self.clear();
         }
         self.bytes += batch.len();
-        self.entries.push_back(Entry { first, end, batch });
+        self.entries.push_back(CachedBatch { first, end, batch });
     }
 
     /// Removes the batches that end after `end`.
@@ -73,37 +76,42 @@ impl Tail {
         }
     }
 
-    /// Whole batches from the one with the record `from`, up to `until` (exclusive) and
-    /// `bytes_max`, but at least one. `None` if `from` is not here.
+    /// Returns whole batches, beginning with the one that contains the offset `from`. They begin
+    /// below `until` and fit into `bytes_max`, but the first batch may be larger. `None` if the
+    /// offset `from` is not in memory.
     pub(crate) fn read(&self, from: Offset, until: Offset, bytes_max: usize) -> Option<Bytes> {
-        let covered = self.entries.front()?.first <= from && from < self.entries.back()?.end;
-        if !covered {
+        let is_in_memory = self.entries.front()?.first <= from && from < self.entries.back()?.end;
+        if !is_in_memory {
             return None;
         }
+
         let start = self.entries.partition_point(|entry| entry.end <= from);
-        let mut taken = 0;
+        let mut total_bytes = 0;
         let mut count = 0;
         for entry in self.entries.range(start..) {
-            let full = count > 0 && taken + entry.batch.len() > bytes_max;
-            if entry.first >= until || full {
+            let exceeds_limit = count > 0 && total_bytes + entry.batch.len() > bytes_max;
+            if entry.first >= until || exceeds_limit {
                 break;
             }
-            taken += entry.batch.len();
+            total_bytes += entry.batch.len();
             count += 1;
         }
+
+        // A single batch is shared without a copy.
         if count == 1 {
             return Some(self.entries[start].batch.clone());
         }
-        let mut all = BytesMut::with_capacity(taken);
+        let mut joined = BytesMut::with_capacity(total_bytes);
         for entry in self.entries.range(start..start + count) {
-            all.extend_from_slice(&entry.batch);
+            joined.extend_from_slice(&entry.batch);
         }
-        Some(all.freeze())
+        Some(joined.freeze())
     }
 
+    /// The batch whose base offset is `first`, if it is in memory.
     pub(crate) fn batch(&self, first: Offset) -> Option<Bytes> {
-        let at = self.entries.partition_point(|entry| entry.first < first);
-        let entry = self.entries.get(at)?;
+        let index = self.entries.partition_point(|entry| entry.first < first);
+        let entry = self.entries.get(index)?;
         (entry.first == first).then(|| entry.batch.clone())
     }
 

@@ -1,8 +1,9 @@
-//! From the election to the first decision: the activation records, and the gap after a loss.
+//! From the election to the first decision: the activation records, and the epoch bump after a loss
+//! of metadata.
 //!
-//! The gap has a record for each partition, so the leader writes it in pieces and handles other
-//! events in between. It decides nothing before the last piece. The log shows an unfinished gap
-//! (`image::gap`), which the next leader writes again.
+//! The epoch bump has a record for each partition, so the leader writes it in pieces and handles
+//! other events in between. It decides nothing before the last piece. The log shows whether an
+//! epoch bump is unfinished (`image::gap`), and the next leader then writes it again.
 
 use crate::controller::configs::min_isr::Defaults;
 use crate::controller::safeguards::SafeguardPolicy;
@@ -13,9 +14,10 @@ use crate::records::VersionedRecord;
 use crate::types::time::iso_time;
 use crate::types::{Epoch, SplitMix};
 
-/// What each leadership of this node begins with.
+/// The inputs with which each leadership of this node begins.
 pub(in crate::node) struct Activation {
     bootstrap: Vec<VersionedRecord>,
+    /// The seed for the random decisions of the controller.
     seed: u64,
 }
 
@@ -29,14 +31,16 @@ impl Activation {
         &self.bootstrap
     }
 
+    /// Creates the soft state with which this node becomes the active controller of `epoch`.
     pub(super) fn soft_state(&self, view: &View<'_>, epoch: Epoch) -> Box<SoftState> {
-        // Other random numbers in each epoch, all determined by the seed.
+        // Each epoch gets different random numbers, which the seed still determines.
         let seed = SplitMix::new(self.seed ^ u64::from(epoch.0.cast_unsigned())).next_u64();
         Box::new(SoftState::new(view.settings, view.image, view.now, seed))
     }
 }
 
-/// Returns whether this leader has to write a gap.
+/// Returns whether this leader has to write an epoch bump, and logs why. `is_unproven` means that
+/// it leads without proof that it has all committed records.
 pub(super) fn report_gap(working: &NodeImage, is_unproven: bool) -> bool {
     let is_unfinished = gap::is_unfinished(working.image());
     if is_unproven {
@@ -56,6 +60,7 @@ pub(super) fn report_gap(working: &NodeImage, is_unproven: bool) -> bool {
     is_unproven || is_unfinished
 }
 
+/// Logs that this node has become the active controller, and how its shutdown guard is configured.
 pub(super) fn report_active(view: &View<'_>, epoch: Epoch) {
     tracing::info!("This node is the active controller in epoch {epoch}");
     if let limit @ 1.. = SafeguardPolicy::of(view).shutdown_guard_ms() {

@@ -18,7 +18,7 @@ use crate::types::features::MetadataVersion;
 use crate::types::{ApiError, Epoch, Now, Offset};
 
 impl Node {
-    /// Begins to write if this node is elected and all committed records are replayed.
+    /// Begins the activation if this node is elected and has replayed its whole log.
     pub(in crate::node) fn activate_if_ready(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let Leading::Elected(epoch) = self.leading else {
             return;
@@ -26,9 +26,11 @@ impl Node {
         if self.stopping || self.metadata.working().end() != self.raft.log_end() {
             return;
         }
+
         let position = ScanPosition::default();
         let writer = Writer::new(epoch, self.settings.linger_ms);
         self.leading = Leading::Activating { writer, position };
+
         let voters = self.raft.voter_ids();
         let view = self.view(now, &voters);
         let bootstrap = self.activation.bootstrap();
@@ -36,33 +38,39 @@ impl Node {
             Ok(activation) => activation,
             Err(error) => return self.halt(error.to_string(), None, effects),
         };
-        let needs_gap = report_gap(self.metadata.working(), self.raft.leads_unproven());
+
+        let needs_epoch_bump = report_gap(self.metadata.working(), self.raft.leads_unproven());
         if !self.write_activation(now, records, atomic, effects) {
             return;
         }
-        if !needs_gap {
+
+        // After a loss of metadata, the epoch bump must be complete before the first decision.
+        if !needs_epoch_bump {
             return self.activate(now, epoch, effects);
         }
-        let first = Vec::from_iter(gap::begin(self.metadata.working().image(), epoch));
-        if self.write_activation(now, first, true, effects) {
+        let begin_records = Vec::from_iter(gap::begin(self.metadata.working().image(), epoch));
+        if self.write_activation(now, begin_records, true, effects) {
             self.continue_gap(now, effects);
         }
     }
 
-    /// Writes the next piece of the gap, if this node is writing one.
+    /// Writes the records for the next partitions of the epoch bump, if this node is writing one.
     pub(in crate::node) fn continue_gap(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let Leading::Activating { writer, position } = &self.leading else {
             return;
         };
-        let (epoch, position) = (writer.epoch(), *position);
+        let epoch = writer.epoch();
+        let position = *position;
         if !self.can_run_periodic() {
             return;
         }
-        let (image, count) = (self.metadata.working().image(), self.settings.slice);
-        let (records, next) = Gap::of_leader(epoch).piece(image, position, count);
+
+        let image = self.metadata.working().image();
+        let (records, next) = Gap::of_leader(epoch).piece(image, position, self.settings.slice);
         if !self.write_activation(now, records, false, effects) {
             return;
         }
+
         match next {
             Some(next) => {
                 if let Leading::Activating { position, .. } = &mut self.leading {
@@ -74,25 +82,30 @@ impl Node {
         }
     }
 
-    /// The sessions of the brokers begin now: their heartbeats were rejected until here.
+    /// Writes the last activation records and makes this node the active controller.
     fn activate(&mut self, now: Now, epoch: Epoch, effects: &mut Vec<Effect>) {
         let image = self.metadata.working().image();
-        let last = Vec::from_iter(gap::skip_producer_ids(image, epoch));
-        if !self.write_activation(now, last, true, effects) {
+        let last_records = Vec::from_iter(gap::skip_producer_ids(image, epoch));
+        if !self.write_activation(now, last_records, true, effects) {
             return;
         }
+
+        // The sessions of the brokers begin only here, because their heartbeats were rejected
+        // during the activation.
         let voters = self.raft.voter_ids();
         let mut soft = self.activation.soft_state(&self.view(now, &voters), epoch);
         hand_over_ports(std::mem::take(&mut self.ports), &mut soft, &self.raft, now);
         if let Some(writer) = self.leading.take_writer() {
             self.leading = Leading::Active { writer, soft };
         }
+
         report_active(&self.view(now, &voters), epoch);
         self.publish_again(effects);
         self.register_self(now, effects);
     }
 
-    /// Returns false if this node has lost its leadership, or halts.
+    /// Appends records of the activation. Returns false if this node has lost its leadership, or
+    /// halts because it cannot write them.
     fn write_activation(
         &mut self,
         now: Now,
@@ -110,20 +123,20 @@ impl Node {
         false
     }
 
-    /// The offset of the next record.
+    /// The offset that the next appended record gets.
     pub fn next_offset(&self) -> Offset {
         let open_end = self.leading.writer().and_then(Writer::open_end);
         open_end.unwrap_or_else(|| self.raft.log_end())
     }
 
     /// Replays records on the working image and adds them to the open batch. With `atomic`, all of
-    /// them go into the same batch. With an `origin`, the records in each batch get an audit line,
-    /// and an audit record before them if those are on.
+    /// them go into the same batch. With an `origin`, the records in each batch get a line in the
+    /// audit log, and an audit record before them if audit records are enabled.
     ///
     /// # Errors
     /// NOT_CONTROLLER if this node loses leadership. UNKNOWN_SERVER_ERROR if a record cannot be
-    /// written or replayed; then nothing changes, except that full batches of a decision that is
-    /// not atomic stay. (Kafka's controller resigns in these cases.)
+    /// written or replayed. Then nothing changes, except that the full batches of a non-atomic
+    /// decision stay. (The Java controller resigns in these cases.)
     pub(in crate::node) fn append(
         &mut self,
         now: Now,
@@ -135,39 +148,61 @@ impl Node {
         if records.is_empty() {
             return self.check_writing();
         }
+
+        // An audit record is a NoOpRecord, which an old metadata.version does not support.
         let working = self.metadata.working();
         let level = working.image().features().metadata_version();
         let has_audit_records =
             self.settings.has_audit_records && level.is_some_and(MetadataVersion::supports_no_op);
-        let recorded = origin.filter(|_| has_audit_records);
-        let audit_record = |count| recorded.map(|it| encode(&it.record(count))).transpose();
-        // That of a part of the records is not larger.
-        let whole = audit_record(records.len())?;
-        let encoded = EncodedRecords::new(&records, atomic, whole.as_ref().map(Vec::len))?;
-        let (begin, features_end) = (self.next_offset(), working.features_end());
+        let encode_audit_record = |count| match origin {
+            Some(origin) if has_audit_records => encode(&origin.record(count)).map(Some),
+            _ => Ok(None),
+        };
+
+        // Each batch reserves space for the audit record of the whole decision, because the audit
+        // record of a part is never larger.
+        let whole_audit_record = encode_audit_record(records.len())?;
+        let audit_bytes = whole_audit_record.as_ref().map(Vec::len);
+        let encoded = EncodedRecords::new(&records, atomic, audit_bytes)?;
+
+        let begin = self.next_offset();
+        let features_end = working.features_end();
         working.image().preload(&records);
-        let mut done = 0;
-        while done < records.len() {
+
+        // Each round appends the part of the records that fits into one batch.
+        let mut appended_count = 0;
+        while appended_count < records.len() {
             let writer = self.leading.writer();
-            if writer.is_some_and(|it| it.lacks_space(&encoded, done)) {
+            if writer.is_some_and(|writer| writer.lacks_space(&encoded, appended_count)) {
                 self.propose(now, effects);
             }
-            let part = &records[done..done + encoded.count_in_batch(done)];
-            let own = match part.len() < records.len() {
-                true => audit_record(part.len())?,
-                false => None,
+            let part_end = appended_count + encoded.count_in_batch(appended_count);
+            let part = &records[appended_count..part_end];
+            let part_audit_record = if part.len() < records.len() {
+                encode_audit_record(part.len())?
+            } else {
+                None
             };
+
+            // The proposal above runs raft, which can end the leadership.
             let Some(writer) = self.leading.writer_mut() else {
                 return Err(self.not_controller());
             };
             let log_end = self.raft.log_end();
-            if let Some(value) = own.as_ref().or(whole.as_ref()) {
+            if let Some(value) = part_audit_record.as_ref().or(whole_audit_record.as_ref()) {
                 writer.push(value, log_end, now);
             }
-            let first = writer.open_end().unwrap_or(log_end);
-            let logged = origin.filter(|_| is_logged());
-            let line = logged.map(|it| (it, Summary::of(part, self.metadata.working().image())));
-            for (record, value) in part.iter().zip(encoded.values(done)) {
+
+            // The summary for the audit log needs the image from before the records.
+            let first_offset = writer.open_end().unwrap_or(log_end);
+            let audit_line = match origin {
+                Some(origin) if is_logged() => {
+                    Some((origin, Summary::of(part, self.metadata.working().image())))
+                }
+                _ => None,
+            };
+
+            for (record, value) in part.iter().zip(encoded.values(appended_count)) {
                 let offset = writer.push(value, log_end, now);
                 if let Err(reason) = self.metadata.replay_own(&record.record, offset) {
                     self.counters.metadata_errors += 1;
@@ -181,11 +216,13 @@ impl Node {
                     return Err(server_error(text));
                 }
             }
-            if let Some((origin, changes)) = line {
-                self.audit.add(first, origin, changes);
+
+            if let Some((origin, changes)) = audit_line {
+                self.audit.add(first_offset, origin, changes);
             }
-            done += part.len();
+            appended_count += part.len();
         }
+
         self.metadata.end_decision(begin);
         if self.leading.writer().is_some_and(Writer::has_large_batch) {
             self.propose_after_linger(now, effects);
@@ -195,10 +232,8 @@ impl Node {
 
     /// Gives the open batch to raft, unless the batch must still wait for more records.
     pub(in crate::node) fn propose_after_linger(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let (writer, has_stream) = (
-            self.leading.writer(),
-            self.raft.has_stream_of_writes(now.instant),
-        );
+        let writer = self.leading.writer();
+        let has_stream = self.raft.has_stream_of_writes(now.instant);
         if writer.is_some_and(|writer| !writer.lingers(now.instant, has_stream)) {
             self.propose(now, effects);
         }
@@ -214,15 +249,21 @@ impl Node {
         }
     }
 
+    /// Fails with NOT_CONTROLLER unless this node appends records as the leader.
     fn check_writing(&self) -> Result<(), ApiError> {
-        let writer = self.leading.writer();
-        writer.map(drop).ok_or_else(|| self.not_controller())
+        match self.leading.writer() {
+            Some(_) => Ok(()),
+            None => Err(self.not_controller()),
+        }
     }
 
+    /// Discards the uncommitted state of the leadership, and responds to all requests that wait.
     pub(in crate::node) fn lose_leadership(&mut self, effects: &mut Vec<Effect>) {
         self.audit
             .abandon(self.leading.writer().and_then(Writer::open_start));
-        let (mut waiting, mut unfinished) = (Vec::new(), Vec::new());
+
+        let mut waiting = Vec::new();
+        let mut unfinished = Vec::new();
         if let Leading::Active { soft, .. } = &mut self.leading {
             unfinished.extend(soft.works.drain());
             self.ports = std::mem::take(soft.safeguards.port_prober());
@@ -231,6 +272,8 @@ impl Node {
             waiting = writer.abandon(&mut self.metadata);
             self.skipped_work = None;
         }
+
+        // A committed write keeps its response. Only the requests without a commit fail.
         self.propagation.release_all(effects);
         self.disk.cancel_fetches(effects);
         for ticket in waiting.into_iter().chain(unfinished) {

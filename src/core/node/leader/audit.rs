@@ -7,30 +7,31 @@ use crate::raft::{self, ControlRecord, VoterNode};
 use crate::types::ids::base64url;
 use crate::types::{Offset, ReplicaKey, Ticket};
 
-/// Changes in one batch.
-struct Line {
-    /// Of the first record.
+/// A line of the audit log: the changes that one request has made in one batch.
+struct AuditLine {
+    /// The offset of the first record with these changes.
     offset: Offset,
     origin: Origin,
     changes: Summary,
 }
 
-/// The limits of waiting replies and of uncommitted batches also limit its size.
+/// The audit lines that are not logged yet. The limits of waiting replies and of uncommitted
+/// batches also bound its size.
 #[derive(Default)]
 pub(in crate::node) struct AuditLog {
-    /// By ascending offset.
-    lines: VecDeque<Line>,
-    /// The requests that continue in further steps.
+    /// The lines that wait for their commit, by ascending offset.
+    lines: VecDeque<AuditLine>,
+    /// The origins of the requests that continue in further steps.
     pub(super) unfinished: BTreeMap<Ticket, Origin>,
     /// The requests to add or remove a voter that have no response yet.
     voter_requests: BTreeMap<Ticket, (Origin, ReplicaKey)>,
 }
 
 impl AuditLog {
-    /// The changes are logged when the batch with the record at `offset` is committed.
+    /// Adds a line, which is logged when the batch with the record at `offset` is committed.
     pub(super) fn add(&mut self, offset: Offset, origin: &Origin, changes: Summary) {
         if !changes.is_empty() {
-            self.lines.push_back(Line {
+            self.lines.push_back(AuditLine {
                 offset,
                 origin: origin.clone(),
                 changes,
@@ -38,19 +39,21 @@ impl AuditLog {
         }
     }
 
-    /// All records below `end` are committed.
+    /// Logs the lines for the records below `end`, which are committed.
     pub(in crate::node) fn commit(&mut self, end: Offset) {
-        while let Some(line) = self.lines.pop_front_if(|it| it.offset < end) {
+        while let Some(line) = self.lines.pop_front_if(|line| line.offset < end) {
             line.origin.log(&line.changes, Some(line.offset));
         }
     }
 
-    /// The leadership ends. The next leader may still commit the records below `proposed`, and it
-    /// does not know who requested them.
-    pub(super) fn abandon(&mut self, proposed: Option<Offset>) {
+    /// Logs the uncommitted lines with an unknown outcome, because the leadership ends. The next
+    /// leader may still commit their records, and does not know who requested them. Records from
+    /// `proposed_end` on never reached raft, so their lines are dropped.
+    pub(super) fn abandon(&mut self, proposed_end: Option<Offset>) {
         self.unfinished.clear();
+
         let lines = self.lines.drain(..);
-        for line in lines.filter(|it| proposed.is_none_or(|end| it.offset < end)) {
+        for line in lines.filter(|line| proposed_end.is_none_or(|end| line.offset < end)) {
             let changes = &line.changes;
             let text =
                 format_args!("Outcome unknown, leadership ended before the commit: {changes}");
@@ -58,6 +61,7 @@ impl AuditLog {
         }
     }
 
+    /// Keeps the origin of a request to add or remove a voter, until raft responds to it.
     pub(in crate::node) fn voter_requested(
         &mut self,
         ticket: Ticket,
@@ -65,18 +69,20 @@ impl AuditLog {
         request: &raft::Request,
     ) {
         let voter = match request {
-            raft::Request::AddVoter(it) => it.voter,
-            raft::Request::RemoveVoter(it) => it.voter,
+            raft::Request::AddVoter(body) => body.voter,
+            raft::Request::RemoveVoter(body) => body.voter,
             _ => return,
         };
         self.voter_requests.insert(ticket, (origin, voter));
     }
 
+    /// Forgets the origin of a voter change, because raft has responded to its request.
     pub(in crate::node) fn raft_responded(&mut self, ticket: Ticket) {
         self.voter_requests.remove(&ticket);
     }
 
-    /// The leader appends control records at `offset`, while `before` are the voters.
+    /// Adds a line if the control records at `offset` add or remove a voter on request. `before`
+    /// are the voters before these records.
     pub(in crate::node) fn control_appended(
         &mut self,
         offset: Offset,
@@ -86,22 +92,27 @@ impl AuditLog {
         let [ControlRecord::Voters(after)] = records else {
             return;
         };
-        let has = |nodes: &[VoterNode], voter| nodes.iter().any(|it| it.key == voter);
+
+        // The record does not name its request, so look for one whose voter has joined or left.
+        let contains = |nodes: &[VoterNode], voter| nodes.iter().any(|node| node.key == voter);
         let mut requests = self.voter_requests.values();
-        let cause = requests.find(|(_, voter)| has(before, *voter) != has(after, *voter));
+        let cause = requests.find(|(_, voter)| contains(before, *voter) != contains(after, *voter));
         let Some((origin, voter)) = cause.cloned() else {
             return;
         };
-        let verb = if has(after, voter) {
+
+        let verb = if contains(after, voter) {
             "added"
         } else {
             "removed"
         };
         let [before, after] = [before, after].map(|nodes| {
-            let ids: Vec<String> = nodes.iter().map(|it| it.key.id.to_string()).collect();
+            let ids: Vec<String> = nodes.iter().map(|node| node.key.id.to_string()).collect();
             ids.join(",")
         });
-        let (id, directory) = (voter.id, base64url(voter.directory));
+        let id = voter.id;
+        let directory = base64url(voter.directory);
+
         let mut changes = Summary::default();
         changes.add(format_args!(
             "{verb} voter {id} (directory {directory}): voters {before} -> {after}"

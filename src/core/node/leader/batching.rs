@@ -7,41 +7,44 @@ use crate::types::{ApiError, ErrorCode, Now, Offset};
 
 /// A batch that accepts more records. Its records are in the working image.
 pub(in crate::node) struct OpenBatch {
-    /// When it was opened.
+    /// When the batch was opened.
     pub(super) since: Now,
     pub(super) builder: BatchBuilder,
 }
 
 impl OpenBatch {
-    /// Returns the offset of the record.
+    /// Adds an encoded record to the batch, and returns its offset.
     pub(super) fn push(&mut self, value: &[u8]) -> Offset {
         let offset = self.builder.next_offset();
         self.builder.push(None, Some(value));
         offset
     }
 
-    /// The offset of its first record.
+    /// The offset of the first record in the batch.
     pub(super) fn first(&self) -> Offset {
         let count = i64::from(self.builder.count());
         self.builder.next_offset().plus(-count)
     }
 
-    /// Whether it has space for all records from the index `from` on.
+    /// Whether the batch has space for all of `records` from the index `from` on.
     pub(super) fn fits(&self, records: &EncodedRecords, from: usize) -> bool {
         let count = records.count_after(self.builder.count(), self.builder.size(), from);
         from + count == records.ends.len()
     }
 }
 
+/// The records of one decision, encoded back to back in one buffer.
 pub(super) struct EncodedRecords {
     bytes: Vec<u8>,
-    /// End of each record in `bytes`.
+    /// The position in `bytes` at which each record ends.
     ends: Vec<usize>,
-    /// Size of the audit record that precedes them in each batch.
+    /// The size of the audit record that precedes the records in each batch, if there is one.
     audit_bytes: Option<usize>,
 }
 
 impl EncodedRecords {
+    /// Encodes the records of a decision, and checks that they fit into batches.
+    ///
     /// # Errors
     /// UNKNOWN_SERVER_ERROR if a record cannot be encoded at its version or is too large for a
     /// batch; with `atomic`, if all records together are too large.
@@ -59,13 +62,17 @@ impl EncodedRecords {
             encode_into(record, &mut encoded.bytes)?;
             encoded.ends.push(encoded.bytes.len());
         }
-        let mut done = encoded.count_in_batch(0);
-        while !atomic && let count @ 1.. = encoded.count_in_batch(done) {
-            done += count;
+
+        // An atomic decision gets one batch. Any other gets as many as it needs, so the count stops
+        // early only at a record that is too large for an empty batch.
+        let mut fitting_count = encoded.count_in_batch(0);
+        while !atomic && let count @ 1.. = encoded.count_in_batch(fitting_count) {
+            fitting_count += count;
         }
-        if done == records.len() {
+        if fitting_count == records.len() {
             return Ok(encoded);
         }
+
         Err(server_error(format!(
             "the request would write {} records at once; at most {RECORDS_PER_OPERATION_MAX} \
              records and {BATCH_BYTES_MAX} bytes fit into one batch",
@@ -73,10 +80,12 @@ impl EncodedRecords {
         )))
     }
 
-    /// The records from the index `from` on.
+    /// The encoded records from the index `from` on.
     pub(super) fn values(&self, from: usize) -> impl Iterator<Item = &[u8]> {
         (from..self.ends.len()).map(|index| {
-            let start = index.checked_sub(1).map_or(0, |last| self.ends[last]);
+            let start = index
+                .checked_sub(1)
+                .map_or(0, |previous| self.ends[previous]);
             &self.bytes[start..self.ends[index]]
         })
     }
@@ -86,20 +95,22 @@ impl EncodedRecords {
         self.count_after(0, HEADER_BYTES, from)
     }
 
-    /// The same for a batch with `count` records and `size` bytes. The audit record counts only
-    /// towards the size, so that an operation may have as many records as without it.
+    /// How many records from the index `from` on fit into a batch that already has `count` records
+    /// and `size` bytes. The audit record counts only towards the size, so that it does not reduce
+    /// the number of records that an operation may have.
     fn count_after(&self, mut count: u32, mut size: usize, from: usize) -> usize {
-        let free = RECORDS_PER_OPERATION_MAX.saturating_sub(count as usize);
-        let mut fits = |bytes| {
+        let free_count = RECORDS_PER_OPERATION_MAX.saturating_sub(count as usize);
+        let mut try_add = |bytes| {
             size += record_bytes(count, None, Some(bytes));
             count += 1;
             size <= BATCH_BYTES_MAX
         };
-        if !self.audit_bytes.is_none_or(&mut fits) {
+
+        if !self.audit_bytes.is_none_or(&mut try_add) {
             return 0;
         }
-        let values = self.values(from).take(free);
-        values.take_while(|value| fits(value.len())).count()
+        let values = self.values(from).take(free_count);
+        values.take_while(|value| try_add(value.len())).count()
     }
 }
 
@@ -110,7 +121,7 @@ pub(super) fn encode(record: &VersionedRecord) -> Result<Vec<u8>, ApiError> {
 
 fn encode_into(record: &VersionedRecord, bytes: &mut Vec<u8>) -> Result<(), ApiError> {
     let encoded = record.encode_into(bytes);
-    encoded.map_err(|fault| server_error(format!("a record cannot be written: {fault}")))
+    encoded.map_err(|error| server_error(format!("a record cannot be written: {error}")))
 }
 
 pub(super) fn server_error(text: String) -> ApiError {

@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 
 use crate::types::{Offset, Ticket};
 
-/// Replies in the order of the decisions, with ascending offsets.
+/// The replies that wait for a commit, each with the end offset that it waits for. They have the
+/// order of their decisions, so the offsets ascend.
 pub(crate) struct Deferred<R> {
     queue: VecDeque<(Offset, Ticket, R)>,
 }
@@ -17,8 +18,8 @@ impl<R> Default for Deferred<R> {
     }
 }
 
-/// Clients may disconnect while the disk is slow, so the limit of open requests for each connection
-/// does not limit the replies.
+/// The limit of waiting replies. The limit of open requests per connection does not bound them,
+/// because clients can disconnect while the disk is slow.
 const REPLIES_MAX: usize = 10_000;
 
 impl<R> Deferred<R> {
@@ -26,7 +27,7 @@ impl<R> Deferred<R> {
         self.queue.len() >= REPLIES_MAX
     }
 
-    /// `reply` waits until all records below `end` are committed.
+    /// Adds a reply that waits until all records below `end` are committed.
     pub(crate) fn push(&mut self, end: Offset, ticket: Ticket, reply: R) {
         debug_assert!(self.queue.back().is_none_or(|(last, ..)| *last <= end));
         self.queue.push_back((end, ticket, reply));
@@ -34,7 +35,8 @@ impl<R> Deferred<R> {
 
     /// Removes the next reply whose records are committed.
     pub(crate) fn pop(&mut self, commit: Offset) -> Option<(Ticket, R)> {
-        if self.queue.front()?.0 > commit {
+        let (end, ..) = self.queue.front()?;
+        if *end > commit {
             return None;
         }
         self.queue

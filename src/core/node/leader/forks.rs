@@ -10,42 +10,46 @@ use crate::node::load::replayer::NodeImage;
 use crate::types::statistics::Series;
 use crate::types::{Instant, Offset};
 
+/// A copy of the working image at the end of an uncommitted batch.
 pub(in crate::node) struct Fork {
     pub(in crate::node) state: NodeImage,
-    /// Bytes of the batch.
+    /// The size of the batch in bytes.
     pub(in crate::node) bytes: usize,
-    appended: Instant,
+    /// When the batch was proposed to raft.
+    appended_at: Instant,
 }
 
+/// The forks of all uncommitted batches, oldest first.
 #[derive(Default)]
 pub(crate) struct Forks {
     queue: VecDeque<Fork>,
+    /// The total size of the uncommitted batches.
     bytes: usize,
 }
 
 impl Forks {
-    /// Limit of uncommitted batches. Requests above it fail with a retriable error.
+    /// The limit of uncommitted batches. At this limit, requests fail with a retriable error.
     pub(crate) const COUNT_MAX: usize = 1_000;
-    /// The same in bytes.
+    /// The limit of uncommitted bytes, with the same effect as [`Self::COUNT_MAX`].
     pub(crate) const BYTES_MAX: usize = 64 << 20;
 
-    /// Periodic work waits while more bytes are uncommitted, because each change is in memory twice
-    /// until then.
+    /// Periodic work waits while this many bytes are uncommitted, because each change is in memory
+    /// twice until its commit.
     const BUSY_BYTES: usize = 4 << 20;
 
-    /// Adds the image after a batch of this size.
-    pub(super) fn push(&mut self, bytes: usize, state: NodeImage, appended: Instant) {
+    /// Adds `state`, the image after a newly proposed batch of `bytes` bytes.
+    pub(super) fn push(&mut self, bytes: usize, state: NodeImage, appended_at: Instant) {
         debug_assert!(self.end().is_none_or(|last| last < state.end()));
         self.bytes += bytes;
         self.queue.push_back(Fork {
             bytes,
             state,
-            appended,
+            appended_at,
         });
     }
 
-    /// Removes the images up to `commit`, exclusive. Returns the newest of them, with the bytes of
-    /// all.
+    /// Removes the forks whose records are all below `commit`, and records their commit latency.
+    /// Returns the newest of them, with the total size of all their batches.
     pub(in crate::node) fn commit(
         &mut self,
         commit: Offset,
@@ -55,7 +59,7 @@ impl Forks {
         let mut newest: Option<Fork> = None;
         while let Some(fork) = self.queue.pop_front_if(|fork| fork.state.end() <= commit) {
             self.bytes -= fork.bytes;
-            latency_ms.add(now.since(fork.appended));
+            latency_ms.add(now.since(fork.appended_at));
             let bytes = fork.bytes + newest.map_or(0, |older| older.bytes);
             newest = Some(Fork { bytes, ..fork });
         }
@@ -67,15 +71,17 @@ impl Forks {
         self.queue.back().map(|fork| &fork.state)
     }
 
-    /// End of the newest uncommitted batch.
+    /// The end offset of the newest uncommitted batch.
     pub(crate) fn end(&self) -> Option<Offset> {
         self.newest().map(|state| state.end())
     }
 
+    /// Whether so much is uncommitted that new requests must fail.
     pub(crate) fn is_full(&self) -> bool {
         self.queue.len() >= Self::COUNT_MAX || self.bytes >= Self::BYTES_MAX
     }
 
+    /// Whether so much is uncommitted that periodic work must wait.
     pub(crate) fn is_busy(&self) -> bool {
         self.is_full() || self.bytes >= Self::BUSY_BYTES
     }

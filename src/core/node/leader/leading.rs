@@ -10,14 +10,17 @@ use crate::types::{Epoch, NodeId, Now};
 
 /// How far this node is in becoming the active controller.
 pub(in crate::node) enum Leading {
+    /// This node is not the Raft leader.
     No,
-    /// Elected, but not all committed records are replayed.
+    /// This node leads this epoch, but has not yet replayed all committed records.
     Elected(Epoch),
-    /// It writes its first records. A gap continues at `position`.
+    /// This node writes its activation records. An epoch bump continues at the partition at
+    /// `position`.
     Activating {
         writer: Writer,
         position: ScanPosition,
     },
+    /// This node is the active controller and decides requests.
     Active {
         writer: Writer,
         soft: Box<SoftState>,
@@ -29,7 +32,8 @@ impl Leading {
         matches!(self, Self::Active { .. })
     }
 
-    /// Set while this node appends records, so that its working image is ahead.
+    /// The writer, which exists while this node appends records. Only then can the working image be
+    /// ahead of the committed image.
     pub(in crate::node) const fn writer(&self) -> Option<&Writer> {
         match self {
             Self::Activating { writer, .. } | Self::Active { writer, .. } => Some(writer),
@@ -44,7 +48,8 @@ impl Leading {
         }
     }
 
-    /// Leaves the current stage.
+    /// Resets the stage to that of a node that does not lead, and returns the writer if there was
+    /// one.
     pub(super) fn take_writer(&mut self) -> Option<Writer> {
         match std::mem::replace(self, Self::No) {
             Self::Activating { writer, .. } | Self::Active { writer, .. } => Some(writer),
@@ -52,7 +57,8 @@ impl Leading {
         }
     }
 
-    /// A fetch shows that a broker runs, also before its next heartbeat.
+    /// Reports a metadata fetch to the safeguards. It shows that a broker is running, even before
+    /// its next heartbeat.
     pub(in crate::node) fn note_fetch(&mut self, request: &Request, now: Now) {
         if let (Request::Fetch(fetch), Self::Active { soft, .. }) = (request, self) {
             soft.safeguards
@@ -60,14 +66,17 @@ impl Leading {
         }
     }
 
+    /// The milliseconds since the last heartbeat of each broker with a session. Empty unless this
+    /// node is the active controller.
     pub(in crate::node) fn heartbeat_ages(&self, image: &Image, now: Now) -> BTreeMap<NodeId, u64> {
         let Self::Active { soft, .. } = self else {
             return BTreeMap::new();
         };
+
         let brokers = image.brokers().iter();
         let ages = brokers.filter_map(|(id, broker)| {
-            let last = soft.brokers.last_contact(*id, broker.epoch)?;
-            Some((*id, now.instant.since(last)))
+            let last_contact = soft.brokers.last_contact(*id, broker.epoch)?;
+            Some((*id, now.instant.since(last_contact)))
         });
         ages.collect()
     }

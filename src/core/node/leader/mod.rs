@@ -1,4 +1,4 @@
-//! Runs the controller's rules: for requests, periodic work and signs of brokers.
+//! Runs the controller's rules for requests, for periodic work, and for evidence of broker crashes.
 
 pub(super) mod activation;
 mod append;
@@ -30,22 +30,26 @@ use crate::types::log_end::LogAnswer;
 use crate::types::{ApiError, BrokerNote, ErrorCode, Instant, NodeId, Now, PortState, Ticket};
 
 impl Node {
-    /// Whether the request is a broker's usual heartbeat or fetch. Its step takes microseconds.
+    /// Whether the request is an ordinary heartbeat or metadata fetch of a broker, which this node
+    /// handles within microseconds.
     pub fn is_routine(&self, request: &super::Request) -> bool {
-        // Each step can add a write, which blocks once the disk's queue is full.
+        // Each request can add a write, which blocks once the disk's queue is full.
         if self.disk.has_backlog() {
             return false;
         }
+
         let is_active = |id| self.leading.is_active() && self.published().image.is_active(id);
         match request {
             super::Request::Controller {
-                request: Request::BrokerHeartbeat(beat),
+                request: Request::BrokerHeartbeat(heartbeat),
                 ..
             } => {
-                let asks_nothing = !beat.want_fence && !beat.want_shut_down;
-                asks_nothing && beat.offline_log_dirs.is_empty() && is_active(beat.broker_id)
+                let requests_no_change = !heartbeat.want_fence && !heartbeat.want_shut_down;
+                requests_no_change
+                    && heartbeat.offline_log_dirs.is_empty()
+                    && is_active(heartbeat.broker_id)
             }
-            // The fetch of a voter can commit many records.
+            // The fetch of a voter is not routine, because it can commit many records.
             super::Request::Raft {
                 request: raft::Request::Fetch(fetch),
                 ..
@@ -57,7 +61,8 @@ impl Node {
         }
     }
 
-    /// See [`works::WorkQueue::isr_progress`]. The simulation checks each slice by itself.
+    /// The progress of the AlterPartition requests that take several steps, so that the simulation
+    /// can check each step by itself. See [`works::WorkQueue::isr_progress`].
     pub fn isr_progress(&self) -> Vec<(Ticket, usize)> {
         match &self.leading {
             Leading::Active { soft, .. } => soft.works.isr_progress().collect(),
@@ -65,6 +70,8 @@ impl Node {
         }
     }
 
+    /// Handles a request for the active controller: rejects it, or decides it and schedules its
+    /// reply.
     pub(super) fn controller_request(
         &mut self,
         now: Now,
@@ -84,12 +91,15 @@ impl Node {
         }
     }
 
+    /// Registers this controller with the active controller, if the published image lacks its
+    /// registration and an attempt is due.
     pub(super) fn register_self(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let (image, id) = (&self.metadata.published().image, self.settings.node_id);
-        let takes_part = !self.stopping && !self.halted && !self.only_observes();
-        if !takes_part || !self.registrar.is_missing_in(image, id) {
+        let image = &self.metadata.published().image;
+        let is_running_controller = !self.stopping && !self.halted && !self.only_observes();
+        if !is_running_controller || !self.registrar.is_missing_in(image, self.settings.node_id) {
             return self.registrar.reset();
         }
+
         let is_active = self.leading.is_active();
         match self.registrar.attempt(&self.raft, is_active, now.instant) {
             Some(Route::Remote(to)) => {
@@ -101,7 +111,7 @@ impl Node {
         }
     }
 
-    /// This node is the active controller.
+    /// Registers this controller without a network request, because it is the active controller.
     fn register_locally(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let request = Request::ControllerRegistration(self.registrar.registration().clone());
         let meta = RequestMeta {
@@ -113,6 +123,7 @@ impl Node {
                 ..Context::default()
             }),
         };
+
         let result = self
             .check_load(now, &meta, &request)
             .and_then(|()| self.decide(now, meta, request, effects));
@@ -121,8 +132,8 @@ impl Node {
         }
     }
 
-    /// The error for requests to a node that is not the active controller. The messages are those
-    /// of Kafka.
+    /// The NOT_CONTROLLER error, with Kafka's messages, for a request to a node that is not the
+    /// active controller.
     fn not_controller(&self) -> ApiError {
         let leader = self.raft.leader().filter(|&id| id != self.settings.node_id);
         ApiError::new(
@@ -134,7 +145,8 @@ impl Node {
         )
     }
 
-    /// Rejects a request that waited too long, or while too much work is uncommitted.
+    /// Rejects a request if this node is not the active controller, if the request was queued for
+    /// too long, or if too much work is uncommitted.
     fn check_load(
         &mut self,
         now: Now,
@@ -144,24 +156,36 @@ impl Node {
         let Leading::Active { writer, soft } = &self.leading else {
             return Err(self.not_controller());
         };
+
         let waited = now.instant.since(meta.arrived);
         self.counters.queue_ms.add(waited);
+
+        // A timeout of 0 always expires. It must not hide the errors of a request that the Java
+        // controller refuses before it queues the request.
         let is_refused =
             || controller::is_refused_at_once(&self.view(now, &[]), &meta.context, request);
-        let limit = queue_limit_ms(request, &self.settings).filter(|it| *it > 0 || !is_refused());
-        let message = if limit.is_some_and(|limit| waited >= limit) {
+        let limit_ms = match queue_limit_ms(request, &self.settings) {
+            Some(0) if is_refused() => None,
+            limit_ms => limit_ms,
+        };
+
+        let message = if limit_ms.is_some_and(|limit_ms| waited >= limit_ms) {
             tracing::debug!("Rejected a request that was queued for {waited} ms");
             None
-        } else if let Some(text) = writer.overload() {
-            Some(text)
+        } else if let Some(overload_message) = writer.overload() {
+            Some(overload_message)
         } else if !soft.works.has_slot(request) {
             Some("Too many multi-step requests are in progress.".to_owned())
         } else {
             return Ok(());
         };
+
         self.counters.timed_out_requests += 1;
         self.counters.timed_out_heartbeats +=
             u64::from(matches!(request, Request::BrokerHeartbeat(_)));
+
+        // A rejected heartbeat still renews its session: a slow controller must not fence healthy
+        // brokers.
         self.with_soft(now, |view, soft| {
             controller::note_undecided(view, soft, request);
         });
@@ -171,7 +195,8 @@ impl Node {
         })
     }
 
-    /// Decides a request and appends the records. Returns no reply if the request needs more steps.
+    /// Decides a request, appends its records and logs the outcome. Returns no reply if the request
+    /// needs more steps.
     fn decide(
         &mut self,
         now: Now,
@@ -181,7 +206,9 @@ impl Node {
     ) -> Result<Option<Reply>, ApiError> {
         let begin = self.next_offset();
         let result = self.decide_and_append(now, &meta, request, effects);
-        let (name, principal) = (meta.context.request, &meta.context.principal);
+
+        let name = meta.context.request;
+        let principal = &meta.context.principal;
         let end = self.next_offset();
         match &result {
             Ok(reply) => {
@@ -193,6 +220,8 @@ impl Node {
         result
     }
 
+    /// Runs the rule for a request and appends the records of its decision. Returns no reply if the
+    /// request needs more steps.
     fn decide_and_append(
         &mut self,
         now: Now,
@@ -200,10 +229,13 @@ impl Node {
         request: Request,
         effects: &mut Vec<Effect>,
     ) -> Result<Option<Reply>, ApiError> {
-        let before = self.with_soft(now, |_, soft| soft.before(&request));
+        // The rule consumes the request and changes the soft state, so the rollback and the audit
+        // log take what they need first.
+        let rollback = self.with_soft(now, |_, soft| soft.before(&request));
         let is_audited =
             request.is_administrative() && (self.settings.has_audit_records || is_logged());
         let origin = is_audited.then(|| Origin::new(&meta.context, request.name()));
+
         let Decision {
             records,
             reply,
@@ -213,6 +245,8 @@ impl Node {
         } = self.with_soft(now, |view, soft| {
             controller::decide(view, soft, meta.version, &meta.context, request)
         })?;
+
+        // Raft keeps kraft.version, so the rule can only request the upgrade.
         if let Some(KraftUpgrade {
             level,
             validate_only,
@@ -225,11 +259,14 @@ impl Node {
                 self.upgrade_kraft_version(now, level, origin.as_ref(), effects);
             }
         }
+
         if !records.is_empty() {
             self.propagation.on_records(meta.ticket);
         }
         let appended = self.append(now, records, atomic, origin.as_ref(), effects);
-        self.restore_on_error(appended, before)?;
+        self.restore_on_error(appended, rollback)?;
+
+        // `continue_work` runs the remaining steps of a large request, between other events.
         let Some(work) = unfinished else {
             return Ok(Some(reply));
         };
@@ -240,7 +277,8 @@ impl Node {
         Ok(None)
     }
 
-    /// The quorum stores this feature in a control batch.
+    /// Lets raft upgrade kraft.version, which it stores in a control batch, and adds the upgrade to
+    /// the audit log.
     fn upgrade_kraft_version(
         &mut self,
         now: Now,
@@ -248,10 +286,15 @@ impl Node {
         origin: Option<&Origin>,
         effects: &mut Vec<Effect>,
     ) {
-        let (offset, old) = (self.next_offset(), self.raft.kraft_version());
+        let offset = self.next_offset();
+        let old = self.raft.kraft_version();
         self.drive(now, Input::UpgradeKraftVersion(level), effects);
         let new = self.raft.kraft_version();
-        if let Some(origin) = origin.filter(|_| new != old && self.raft.is_leader()) {
+
+        if let Some(origin) = origin
+            && new != old
+            && self.raft.is_leader()
+        {
             let mut changes = Summary::default();
             changes.add(format_args!("feature kraft.version {old} -> {new}"));
             self.audit.add(offset, origin, changes);
@@ -262,19 +305,20 @@ impl Node {
     fn restore_on_error(
         &mut self,
         result: Result<(), ApiError>,
-        before: Option<BrokerRollback>,
+        rollback: Option<BrokerRollback>,
     ) -> Result<(), ApiError> {
         if result.is_err()
-            && let (Some(before), Leading::Active { soft, .. }) = (before, &mut self.leading)
+            && let (Some(rollback), Leading::Active { soft, .. }) = (rollback, &mut self.leading)
         {
-            soft.restore(before);
+            soft.restore(rollback);
         }
         result
     }
 
     /// Runs a rule on the working image and the soft state.
     fn with_soft<T>(&mut self, now: Now, rule: impl FnOnce(&View<'_>, &mut SoftState) -> T) -> T {
-        let (metadata, voters) = (&self.metadata, self.raft.voter_ids());
+        let metadata = &self.metadata;
+        let voters = self.raft.voter_ids();
         let view = metadata.view(&self.settings, &self.raft, self.next_offset(), now, &voters);
         let Leading::Active { soft, .. } = &mut self.leading else {
             unreachable!("rules run only on the active controller");
@@ -282,11 +326,13 @@ impl Node {
         rule(&view, soft)
     }
 
+    /// The state that a rule reads, for a caller that changes no soft state.
     fn view<'a>(&'a self, now: Now, voters: &'a [NodeId]) -> View<'a> {
         self.metadata
             .view(&self.settings, &self.raft, self.next_offset(), now, voters)
     }
 
+    /// What the safeguards know about individual brokers. Only the active controller has notes.
     pub(super) fn notes(&self, now: Now) -> Vec<BrokerNote> {
         match &self.leading {
             Leading::Active { soft, .. } => {
@@ -296,17 +342,21 @@ impl Node {
         }
     }
 
-    /// Periodic work waits while too many records are uncommitted, until its next completion.
+    /// Whether periodic work may run. While too many records are uncommitted, it waits for the next
+    /// commit.
     pub(super) fn can_run_periodic(&self) -> bool {
         !self.stopping && !self.halted && !self.leading.writer().is_some_and(Writer::is_busy)
     }
 
+    /// When the next periodic task is due. A leadership handover between brokers can pause the
+    /// tasks, so that they do not delay the commit of its new partition leaders.
     pub(super) fn periodic_due(&self, soft: &SoftState) -> Instant {
-        let pause = soft.handovers.paused_until(self.metadata.high_watermark());
-        controller::periodic::next_due(soft).max(pause)
+        let paused_until = soft.handovers.paused_until(self.metadata.high_watermark());
+        controller::periodic::next_due(soft).max(paused_until)
     }
 
-    /// Runs one due task: other events come between two tasks.
+    /// Runs one due periodic task. Only one runs per call, so that other events are handled between
+    /// two tasks.
     pub(super) fn run_periodic(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let Leading::Active { soft, .. } = &self.leading else {
             return;
@@ -314,58 +364,71 @@ impl Node {
         if !self.can_run_periodic() || self.periodic_due(soft) > now.instant {
             return;
         }
+
+        // Requests that need several steps get every second turn.
         if self.with_soft(now, |_, soft| soft.works.take_turn()) {
             return self.continue_work(now, effects);
         }
+
         let records = self.with_soft(now, controller::periodic::run);
         self.probe(now, effects);
         self.write_periodic(now, records, effects);
     }
 
-    /// A controller that cannot do periodic work drops the sign, and lets the session run out.
+    /// Passes evidence for or against a broker's crash to crash detection, and writes the records
+    /// that fence a crashed broker.
     pub(super) fn observe_broker(
         &mut self,
         now: Now,
-        sign: CrashSignal,
+        signal: CrashSignal,
         effects: &mut Vec<Effect>,
     ) {
+        // A standby controller only records which broker listeners it can reach.
         if !self.leading.is_active() {
-            if let CrashSignal::Probed(probe, state) = sign {
-                self.with_ports(now, |ports, view| {
-                    ports.on_baseline_result(view, probe, state)
+            if let CrashSignal::Probed(probe, state) = signal {
+                self.with_ports(now, |prober, view| {
+                    prober.on_baseline_result(view, probe, state)
                 });
             }
             return;
         }
-        let sign = match sign {
-            _ if self.can_run_periodic() => sign,
+
+        // A controller that cannot do periodic work discards the evidence. The broker is then
+        // fenced when its session expires.
+        let signal = match signal {
+            _ if self.can_run_periodic() => signal,
             CrashSignal::Probed(probe, _) => CrashSignal::Probed(probe, PortState::Unknown),
             CrashSignal::Disconnected(_) => return,
         };
-        let records = self.with_soft(now, |view, soft| signs::observe(view, soft, sign));
+
+        let records = self.with_soft(now, |view, soft| signs::observe(view, soft, signal));
         self.counters.crashed_brokers += u64::from(!records.is_empty());
         self.probe(now, effects);
         self.write_periodic(now, records, effects);
     }
 
+    /// Passes a broker's response about the log ends of its replicas to the safeguards.
     pub(super) fn log_ends_received(&mut self, now: Now, answer: &LogAnswer) {
         if self.leading.is_active() {
             self.with_soft(now, |view, soft| soft.safeguards.on_answer(view, answer));
         }
     }
 
+    /// Sends the probes of broker listeners that the rules of the active controller have requested.
     fn probe(&mut self, now: Now, effects: &mut Vec<Effect>) {
         self.with_soft(now, |_, soft| {
             send_probes(soft.safeguards.port_prober(), effects)
         });
     }
 
-    /// Old metadata would name addresses that no longer belong to a broker.
+    /// Whether this node is a standby controller with current metadata. Only such a standby probes
+    /// brokers, because old metadata can name addresses that no longer belong to a broker.
     pub(super) fn stands_by(&self) -> bool {
         let is_active = self.leading.is_active();
         self.metadata.published().is_current && !is_active && !self.only_observes()
     }
 
+    /// On a standby controller, sends the probes of broker listeners that are due.
     pub(super) fn watch_ports(&mut self, now: Now, effects: &mut Vec<Effect>) {
         if self.ports.has_standby_work(now.instant) && self.stands_by() {
             self.with_ports(now, PortProber::run_as_standby);
@@ -373,19 +436,21 @@ impl Node {
         }
     }
 
-    /// Runs a rule of a standby controller.
+    /// Runs a rule of a standby controller on its prober of broker listeners.
     fn with_ports(&mut self, now: Now, rule: impl FnOnce(&mut PortProber, &View<'_>)) {
-        let (metadata, next) = (&self.metadata, self.next_offset());
-        let view = metadata.view(&self.settings, &self.raft, next, now, &[]);
+        let next_offset = self.next_offset();
+        let view = self
+            .metadata
+            .view(&self.settings, &self.raft, next_offset, now, &[]);
         rule(&mut self.ports, &view);
     }
 
     /// Writes the records of periodic work. If that fails, this node resigns: the soft state has
     /// already changed, and the next leader starts with a new one.
     ///
-    /// The rules are the same on all voters. If the last leadership of this node ended for the same
-    /// reason, the next leader would fail, too, and the cluster would have no controller for long.
-    /// So this node skips the work and continues.
+    /// All voters have the same rules. So if the last leadership of this node ended for the same
+    /// reason, the next leader would fail too, and the cluster would be without a controller for a
+    /// long time. In that case this node skips the work and stays active.
     pub(super) fn write_periodic(
         &mut self,
         now: Now,
@@ -398,11 +463,13 @@ impl Node {
         if self.halted || error.code == ErrorCode::NotController {
             return;
         }
+
         let text = text_of(error);
         if let Some(count) = &mut self.skipped_work {
             *count += 1;
             let count = *count;
-            // It may repeat for as long as this node leads.
+            // The failure can repeat for as long as this node leads, so it is logged ever more
+            // rarely.
             if count.is_power_of_two() {
                 tracing::error!(
                     count,
@@ -412,11 +479,12 @@ impl Node {
             }
             return self.with_soft(now, controller::periodic::left_undone);
         }
+
         tracing::error!(
             "Resigning because the records of a periodic task cannot be written: {text}"
         );
         self.resign(now, effects);
-        // After the resignation, which resets it.
+        // This must follow the resignation, because the loss of leadership resets the count.
         self.skipped_work = Some(0);
     }
 
@@ -430,19 +498,26 @@ impl Node {
         let Some(step) = self.with_soft(now, works::step) else {
             return;
         };
+
         if !step.records.is_empty() {
             self.propagation.on_records(step.ticket);
         }
         let origin = self.audit.unfinished.remove(&step.ticket);
         let appended = self.append(now, step.records, false, origin.as_ref(), effects);
         let result = self.restore_on_error(appended, step.before);
-        if let Some(origin) = origin.filter(|_| step.answer.is_none() && result.is_ok()) {
+
+        // The audit log needs the origin again if another step follows.
+        if let Some(origin) = origin
+            && step.answer.is_none()
+            && result.is_ok()
+        {
             self.audit.unfinished.insert(step.ticket, origin);
         }
         self.work_continued(now, step.ticket, step.answer, result, effects);
     }
 
-    /// Replies after the last step, or after a step that cannot be written.
+    /// Replies to a request with several steps after its last step, or after a step whose records
+    /// cannot be written.
     pub(super) fn work_continued(
         &mut self,
         now: Now,
@@ -455,7 +530,7 @@ impl Node {
             (Some(reply), appended) => appended.and(reply),
             (None, Ok(())) => return,
             (None, Err(error)) => {
-                // After a loss of leadership, the request has a reply.
+                // If the leadership was lost, `lose_leadership` has already failed the request.
                 let Leading::Active { soft, .. } = &mut self.leading else {
                     return;
                 };
@@ -463,6 +538,7 @@ impl Node {
                 Err(error)
             }
         };
+
         let code = result.as_ref().err().map(|error| error.code);
         tracing::debug!(?code, "The last step of a request ends");
         self.reply(now, ticket, result, effects);
@@ -473,8 +549,8 @@ fn text_of(error: ApiError) -> String {
     error.message.unwrap_or_else(|| error.code.to_string())
 }
 
-/// How long a request may wait before it starts (exclusive: 0 always fails). `None` if there is no
-/// timeout, or nothing to do.
+/// How long a request may be queued before its decision. The limit is exclusive, so 0 always fails.
+/// `None` if the request has no timeout or no items.
 fn queue_limit_ms(request: &Request, settings: &Settings) -> Option<u64> {
     let timeout_ms = match request {
         Request::CreateTopics(body) => body.timeout_ms,

@@ -8,8 +8,8 @@
 //! 2. It waits [`apply_ms`] more. Another thread of the broker applies the records, and no request
 //!    shows when it is done.
 //!
-//! `kraftd.broker.propagation.wait.ms` limits both together, and so also the number of responses
-//! here. The write is committed, so its response never changes, and leaves at once if the
+//! `kraftd.broker.propagation.wait.ms` limits both stages together, and so also the number of held
+//! responses. The write is committed, so its response never changes, and leaves at once if the
 //! leadership ends.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -22,7 +22,8 @@ use crate::node::interface::{Effect, Published};
 use crate::raft::Raft;
 use crate::types::{Instant, NodeId, Offset, Ticket};
 
-/// With this time to apply a commit, brokers on a fully loaded machine have missed no read.
+/// The longest wait for the brokers to apply a commit that they have received. With this wait,
+/// brokers on a fully loaded machine have served no stale read.
 const APPLY_MS_MAX: u64 = 20;
 
 /// A late broker is awaited again after it has received this many commits in a row within the
@@ -37,12 +38,12 @@ fn apply_ms(limit_ms: u64) -> u64 {
 
 /// The responses to the writes of one commit.
 struct HeldResponses {
-    /// The high watermark of that commit.
+    /// The high watermark after the commit.
     end: Offset,
     /// When the responses leave at the latest.
     deadline: Instant,
-    /// The brokers that may still lack the commit. Only the last one is checked, until it is
-    /// removed, so that a fetch costs the same in a cluster of any size.
+    /// The brokers that may still lack the commit. Only the last broker in the list is checked, and
+    /// removed once it has the commit, so that a fetch costs the same in a cluster of any size.
     brokers: Vec<NodeId>,
     responses: Vec<DecidedReply>,
 }
@@ -55,24 +56,24 @@ impl HeldResponses {
     }
 }
 
-/// A broker that has missed the limit. No response waits for it.
+/// A broker that has not fetched a commit within the wait limit. No response waits for it.
 #[derive(Default)]
 struct LateBroker {
-    /// The next commit by which it is judged, with the time until which it must receive it.
+    /// The next commit that the broker must receive to count as timely, and the deadline for that.
     expected: Option<(Offset, Instant)>,
-    /// The commits in a row that it has received within the limit.
+    /// How many commits in a row the broker has received within the wait limit.
     timely_commits: u32,
 }
 
 /// The responses that wait for the brokers, and the brokers for which they do not wait.
 pub(in crate::node) struct Propagation {
-    /// `kraftd.broker.propagation.wait.ms`.
+    /// The longest wait of a response for the brokers: `kraftd.broker.propagation.wait.ms`.
     limit_ms: u64,
     /// The forwarded admin requests without a result, each with whether it has written records.
     open_requests: BTreeMap<Ticket, bool>,
-    /// The first stage, in the order of the commits.
+    /// The responses that wait for the brokers to receive their commit, oldest first.
     receiving: VecDeque<HeldResponses>,
-    /// The second stage, in the same order.
+    /// The responses that wait for the brokers to apply their commit, oldest first.
     applying: VecDeque<HeldResponses>,
     late_brokers: BTreeMap<NodeId, LateBroker>,
 }
@@ -90,7 +91,8 @@ impl Propagation {
 
     /// Notes a request before its decision, if its response may have to wait.
     pub(super) fn on_request(&mut self, ticket: Ticket, context: &Context, request: &Request) {
-        // A client that sends to the controller's own port also reads there.
+        // A client that sends its write directly to the controller also reads from the controller,
+        // so it need not wait for the brokers.
         let is_forwarded_write = context.forwarded && request.is_administrative();
         if self.limit_ms > 0 && is_forwarded_write && !creates_only_internal_topics(request) {
             self.open_requests.insert(ticket, false);
@@ -128,12 +130,13 @@ impl Propagation {
         }
     }
 
-    /// Judges the late brokers by each commit, also of a NoOpRecord. So a broker that was slow once
-    /// is awaited again by the time of the next admin request.
+    /// Gives each late broker a new commit to receive in time, unless it still has one. Commits of
+    /// NoOpRecords count too, so a broker that was slow once is awaited again by the time of the
+    /// next admin request.
     pub(super) fn on_commit(&mut self, now: Instant, published: &Published) {
         let expected = (published.end, now.plus_ms(self.limit_ms));
 
-        // A broker that returns from a fencing is mostly a new process.
+        // A fenced broker usually returns as a new process, so it no longer counts as late.
         self.late_brokers
             .retain(|id, _| published.image.is_active(id.0));
         for broker in self.late_brokers.values_mut() {
@@ -141,7 +144,8 @@ impl Propagation {
         }
     }
 
-    /// Call this after raft has handled a fetch of the replica `id`.
+    /// Checks whether a late broker has received its expected commit in time. Call this after raft
+    /// has handled a fetch of the replica `id`.
     pub(in crate::node) fn on_fetch(&mut self, now: Instant, id: NodeId, raft: &Raft) {
         let Some(broker) = self.late_brokers.get_mut(&id) else {
             return;
@@ -162,8 +166,8 @@ impl Propagation {
         }
     }
 
-    /// Sends the responses whose wait is over. Returns how many of them have reached the limit
-    /// before the brokers had their commit.
+    /// Sends the responses whose wait is over. Returns how many responses have reached the wait
+    /// limit before the brokers had their commit.
     pub(super) fn release_due(
         &mut self,
         now: Instant,
@@ -175,21 +179,22 @@ impl Propagation {
 
         // A broker that lacks one commit also lacks the later ones, so only the oldest is checked.
         while let Some(mut held) = self.receiving.pop_front() {
-            let is_missing = |id: &NodeId| {
+            let lacks_commit = |id: &NodeId| {
                 let is_awaited = image.is_active(id.0) && !self.late_brokers.contains_key(id);
                 is_awaited && raft.received_commit(*id) < held.end
             };
-            while held.brokers.pop_if(|id| !is_missing(id)).is_some() {}
+            while held.brokers.pop_if(|id| !lacks_commit(id)).is_some() {}
 
             if !held.brokers.is_empty() {
                 if now < held.deadline {
                     self.receiving.push_front(held);
                     break;
                 }
-                held.brokers.retain(is_missing);
+                held.brokers.retain(lacks_commit);
                 self.mark_late(&held.brokers);
                 timeouts += held.responses.len() as u64;
             }
+
             held.deadline = held.deadline.min(now.plus_ms(apply_ms(self.limit_ms)));
             self.applying.push_back(held);
         }
@@ -211,6 +216,7 @@ impl Propagation {
         }
     }
 
+    /// All held responses, oldest first.
     pub(super) fn held(&self) -> impl Iterator<Item = &DecidedReply> {
         let stages = self.applying.iter().chain(&self.receiving);
         stages.flat_map(|held| &held.responses)
@@ -222,7 +228,7 @@ impl Propagation {
         oldest.map_or(Instant::NEVER, |held| held.deadline)
     }
 
-    /// The leadership has ended: sends all held responses unchanged, and forgets the rest.
+    /// Sends all held responses unchanged and resets the state, because the leadership has ended.
     pub(super) fn release_all(&mut self, effects: &mut Vec<Effect>) {
         let ended = std::mem::replace(self, Self::new(self.limit_ms));
         for held in ended.applying.into_iter().chain(ended.receiving) {
@@ -231,8 +237,9 @@ impl Propagation {
     }
 }
 
-/// A broker forwards such a request when a client asks for the metadata of an internal topic. No
-/// client waits for its response, but the broker's other requests queue behind it.
+/// Whether the request is a CreateTopics with only internal topics. A broker forwards such a
+/// request when a client asks for the metadata of an internal topic. No client waits for its
+/// response, but the broker's other requests queue behind it.
 fn creates_only_internal_topics(request: &Request) -> bool {
     let Request::CreateTopics(request) = request else {
         return false;

@@ -7,7 +7,8 @@ use crate::node::interface::Effect;
 use crate::types::{ApiError, ErrorCode, Now, Offset, Ticket};
 
 impl Node {
-    /// Sends the result of a request, or lets it wait.
+    /// Sends the result of a request, or defers it until the records that it depends on are
+    /// committed and the brokers have them.
     pub(super) fn reply(
         &mut self,
         now: Now,
@@ -15,20 +16,22 @@ impl Node {
         result: Result<Reply, ApiError>,
         effects: &mut Vec<Effect>,
     ) {
-        let is_deposed = matches!(&result, Err(error) if error.code == ErrorCode::NotController);
-        let committed = match self.leading.writer_mut() {
-            Some(writer) if !is_deposed => writer.defer((ticket, result)),
+        let is_not_controller =
+            matches!(&result, Err(error) if error.code == ErrorCode::NotController);
+        let ready_reply = match self.leading.writer_mut() {
+            Some(writer) if !is_not_controller => writer.defer((ticket, result)),
             _ => Some((ticket, result)),
         };
 
-        if let Some(reply) = committed {
+        if let Some(reply) = ready_reply {
             let published = self.metadata.published();
             self.propagation
                 .respond(now.instant, reply, published, effects);
         }
     }
 
-    /// The records below `end` are committed and published.
+    /// Releases the replies that waited for the records below `end`, which are committed and
+    /// published.
     pub(in crate::node) fn release_committed_replies(
         &mut self,
         now: Now,

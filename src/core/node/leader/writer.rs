@@ -14,25 +14,27 @@ use crate::records::{DecodeError, VersionedRecord};
 use crate::types::statistics::Series;
 use crate::types::{ApiError, Epoch, Instant, Now, Offset, Ticket};
 
-/// A larger batch is proposed at once.
+/// A batch of this size no longer waits for further decisions to join it.
 const SHARED_BYTES_MAX: usize = 64 << 10;
 
-/// How long decisions may wait for a write of the log. The other voters can commit them even if
-/// this node's disk is slow.
+/// How long decisions may wait for the previous write of the log. The wait is limited because the
+/// other voters can commit them even if this node's disk is slow.
 pub(in crate::node) const BATCH_WAIT_MS_MAX: u64 = 5;
 
 /// The result of a request that has not been sent yet.
 pub(super) type DecidedReply = (Ticket, Result<Reply, ApiError>);
 
-/// It exists only while this node appends records, so nothing in it outlives a leadership.
+/// The uncommitted batches and the waiting replies of a leader. It exists only while this node
+/// appends records, so nothing in it outlives a leadership.
 pub(in crate::node) struct Writer {
     epoch: Epoch,
-    /// A batch stays open for so long, unless it is full.
+    /// How long a batch stays open for further records, unless it is full.
     linger_ms: u64,
     /// Decided and replayed records that raft does not have yet.
     open_batch: Option<OpenBatch>,
     forks: Forks,
-    deferred: Deferred<Result<Reply, ApiError>>,
+    /// The replies that wait for a commit.
+    deferred_replies: Deferred<Result<Reply, ApiError>>,
 }
 
 impl Writer {
@@ -42,7 +44,7 @@ impl Writer {
             linger_ms,
             open_batch: None,
             forks: Forks::default(),
-            deferred: Deferred::default(),
+            deferred_replies: Deferred::default(),
         }
     }
 
@@ -50,9 +52,11 @@ impl Writer {
         self.epoch
     }
 
-    /// The end of the open batch, exclusive.
+    /// The end offset of the open batch, exclusive.
     pub(super) fn open_end(&self) -> Option<Offset> {
-        self.open_batch.as_ref().map(|it| it.builder.next_offset())
+        self.open_batch
+            .as_ref()
+            .map(|batch| batch.builder.next_offset())
     }
 
     /// When the open batch is proposed at the latest.
@@ -61,12 +65,13 @@ impl Writer {
             0 => BATCH_WAIT_MS_MAX,
             linger_ms => linger_ms,
         };
-        let open = self.open_batch.as_ref();
-        open.map_or(Instant::NEVER, |batch| batch.since.instant.plus_ms(wait_ms))
+        let open_batch = self.open_batch.as_ref();
+        open_batch.map_or(Instant::NEVER, |batch| batch.since.instant.plus_ms(wait_ms))
     }
 
-    /// Whether the configured linger keeps the batch open. During a stream of writes, a small batch
-    /// also waits for the commit of the last one: the voters fetch no further records before that.
+    /// Whether the open batch must wait for more records, because of the configured linger. During
+    /// a stream of writes, a small batch also waits for the commit of the previous batch: the
+    /// voters fetch no further records before that.
     pub(super) fn lingers(&self, now: Instant, has_stream: bool) -> bool {
         let awaits_commit = has_stream && self.forks.end().is_some() && !self.has_large_batch();
         (self.linger_ms > 0 || awaits_commit) && now < self.deadline()
@@ -77,7 +82,7 @@ impl Writer {
         self.forks.is_busy()
     }
 
-    /// The message for the client, if too much is uncommitted for another request.
+    /// The error message for the client, if too much is uncommitted to accept another request.
     pub(super) fn overload(&self) -> Option<String> {
         if self.forks.is_full() {
             return Some(format!(
@@ -86,29 +91,31 @@ impl Writer {
                 Forks::BYTES_MAX
             ));
         }
-        self.deferred
+        self.deferred_replies
             .is_full()
             .then(|| "Too many responses are waiting for disk writes.".to_owned())
     }
 
     /// Whether an open batch lacks space for the records from the index `from` on.
     pub(super) fn lacks_space(&self, records: &EncodedRecords, from: usize) -> bool {
-        self.open_batch.iter().any(|it| !it.fits(records, from))
+        self.open_batch
+            .iter()
+            .any(|batch| !batch.fits(records, from))
     }
 
     /// Whether the open batch is too large to wait for further decisions.
     pub(super) fn has_large_batch(&self) -> bool {
-        let open = self.open_batch.as_ref();
-        open.is_some_and(|it| it.builder.size() >= SHARED_BYTES_MAX)
+        let open_batch = self.open_batch.as_ref();
+        open_batch.is_some_and(|batch| batch.builder.size() >= SHARED_BYTES_MAX)
     }
 
     /// Adds an encoded record to the open batch, or to a new one at `log_end`. Returns its offset.
     pub(super) fn push(&mut self, value: &[u8], log_end: Offset, now: Now) -> Offset {
-        let open = self.open_batch.get_or_insert_with(|| OpenBatch {
+        let open_batch = self.open_batch.get_or_insert_with(|| OpenBatch {
             since: now,
             builder: BatchBuilder::data(log_end, self.epoch, now.wall),
         });
-        open.push(value)
+        open_batch.push(value)
     }
 
     /// Removes the records from `begin` on from the open batch and the working image.
@@ -122,47 +129,49 @@ impl Writer {
         log_end: Offset,
         metadata: &mut Metadata,
     ) -> Result<(), UndoError> {
-        let Some(open) = self.open_batch.take() else {
+        let Some(open_batch) = self.open_batch.take() else {
             return Ok(());
         };
+
         let committed = metadata.committed();
-        let mut state = self.forks.newest().unwrap_or(committed).clone();
-        self.open_batch = rebuild_until(log_end, begin, open, &mut state)?;
+        let mut image = self.forks.newest().unwrap_or(committed).clone();
+        self.open_batch = rebuild_until(log_end, begin, open_batch, &mut image)?;
         if self.open_batch.is_some() {
-            state.keep_features_end(features_end);
+            image.keep_features_end(features_end);
         }
-        metadata.undo(begin, state);
+        metadata.undo(begin, image);
         Ok(())
     }
 
     /// Closes the open batch for raft, and keeps a copy of `working`, the image after it.
     pub(super) fn close_batch(&mut self, working: &NodeImage, now: Instant) -> Option<Proposal> {
-        let open = self.open_batch.take()?;
-        let batch = open.builder.build();
-        let mut state = working.clone();
-        state.end_own_batch(open.since.wall);
+        let open_batch = self.open_batch.take()?;
+        let batch = open_batch.builder.build();
+        let mut image = working.clone();
+        image.end_own_batch(open_batch.since.wall);
+
         let proposal = Proposal {
             epoch: batch.epoch(),
             first: batch.base_offset(),
             end: batch.end_offset(),
             batches: batch.into_bytes(),
         };
-        self.forks.push(proposal.batches.len(), state, now);
+        self.forks.push(proposal.batches.len(), image, now);
         Some(proposal)
     }
 
-    /// A decision, even an error, depends on the uncommitted records: its reply waits for them.
-    /// Returns the reply if all records are committed.
+    /// Defers a reply until all uncommitted records are committed, because any decision, even an
+    /// error, depends on them. Returns the reply if there are no such records.
     pub(super) fn defer(&mut self, reply: DecidedReply) -> Option<DecidedReply> {
         let Some(end) = self.open_end().or_else(|| self.forks.end()) else {
             return Some(reply);
         };
         let (ticket, result) = reply;
-        self.deferred.push(end, ticket, result);
+        self.deferred_replies.push(end, ticket, result);
         None
     }
 
-    /// See [`Forks::commit`].
+    /// Returns the newest fork whose records are all below `end`. See [`Forks::commit`].
     pub(in crate::node) fn commit(
         &mut self,
         end: Offset,
@@ -174,7 +183,7 @@ impl Writer {
 
     /// Removes the next reply that depends only on the records below `end`.
     pub(super) fn pop_committed(&mut self, end: Offset) -> Option<DecidedReply> {
-        self.deferred.pop(end)
+        self.deferred_replies.pop(end)
     }
 
     /// The first offset that raft does not have, if there is an open batch.
@@ -182,10 +191,11 @@ impl Writer {
         self.open_batch.as_ref().map(OpenBatch::first)
     }
 
-    /// The leadership has ended. Returns the requests that wait for a reply.
+    /// Discards the uncommitted records at the end of the leadership. Returns the tickets of the
+    /// requests that wait for a reply.
     pub(super) fn abandon(mut self, metadata: &mut Metadata) -> Vec<Ticket> {
         metadata.discard_uncommitted();
-        self.deferred.drain()
+        self.deferred_replies.drain()
     }
 }
 
@@ -198,18 +208,20 @@ pub(super) enum UndoError {
     Replay(#[from] BadRecord),
 }
 
-/// The records of a batch from `first` to `begin`, replayed on `state`; `None` if there are none.
+/// Builds a batch with only the records of `open_batch` from `first` up to `begin`, exclusive, and
+/// replays them on `image`. `None` if there are no such records.
 fn rebuild_until(
     first: Offset,
     begin: Offset,
-    open: OpenBatch,
-    state: &mut NodeImage,
+    open_batch: OpenBatch,
+    image: &mut NodeImage,
 ) -> Result<Option<OpenBatch>, UndoError> {
-    let since = open.since;
+    let since = open_batch.since;
     if begin <= first {
         return Ok(None);
     }
-    let batch = open.builder.build();
+
+    let batch = open_batch.builder.build();
     let mut builder = BatchBuilder::data(first, batch.epoch(), since.wall);
     for record in batch.records() {
         let record = record.map_err(DecodeError::Batch)?;
@@ -218,7 +230,7 @@ fn rebuild_until(
         }
         let value = record.value.unwrap_or_default();
         let decoded = VersionedRecord::decode(&value).map_err(DecodeError::Record)?;
-        state.replay_record(&decoded.record, record.offset)?;
+        image.replay_record(&decoded.record, record.offset)?;
         builder.push(None, Some(&value));
     }
     Ok(Some(OpenBatch { since, builder }))

@@ -3,9 +3,9 @@
 use crate::image::replayer::Incomplete;
 use crate::types::OneLine;
 
-/// Logs the reasons that `before` does not have.
-pub(in crate::node) fn log_skipped(now: Option<&Incomplete>, before: Option<&Incomplete>) {
-    for reason in now.iter().flat_map(|it| &it.reasons) {
+/// Logs each reason for a skipped record that `current` has and `before` lacks.
+pub(in crate::node) fn log_skipped(current: Option<&Incomplete>, before: Option<&Incomplete>) {
+    for reason in current.iter().flat_map(|incomplete| &incomplete.reasons) {
         if before.is_none_or(|before| !before.reasons.contains(reason)) {
             tracing::warn!(
                 "Skipped a record, so this node's view of the metadata is incomplete; upgrade \

@@ -13,14 +13,15 @@ use crate::node::metadata::Stop;
 use crate::types::features::UnsupportedVersion;
 use crate::types::{Epoch, Now, Offset, OffsetAndEpoch};
 
-/// Limit of one read of the log for the replay. Its records are replayed in one step.
+/// The size limit of one read of the log for the replay. All records of a read are replayed in one
+/// step.
 const REPLAY_BYTES_MAX: usize = 128 << 10;
 
 impl Node {
-    /// Checks the first image, and the bootstrap records while the log is empty.
+    /// Checks the initial image, and also the bootstrap records if the log is empty.
     ///
     /// # Errors
-    /// This controller must not start with their `metadata.version`.
+    /// This controller does not support their `metadata.version`, and so must not start.
     pub fn check_first_image(&self) -> Result<(), UnsupportedVersion> {
         let policy = self.metadata.working().policy();
         policy.check_image(self.metadata.working().image())?;
@@ -33,17 +34,21 @@ impl Node {
         Ok(())
     }
 
-    /// The disk has read the next batches for the check at the start.
+    /// Continues the check at the start with the batches that the disk has read. After the last
+    /// ones, handles the events that have waited.
     pub(in crate::node) fn check_batches(
         &mut self,
         now: Now,
         batches: Bytes,
         effects: &mut Vec<Effect>,
     ) {
-        let (check, log_end) = (&mut self.start_check, self.raft.log_end());
-        match check.check(batches, log_end, &mut self.disk, effects) {
-            Ok(deferred) => {
-                for event in deferred {
+        let log_end = self.raft.log_end();
+        match self
+            .start_check
+            .check(batches, log_end, &mut self.disk, effects)
+        {
+            Ok(deferred_events) => {
+                for event in deferred_events {
                     self.process_event(now, event, effects);
                 }
             }
@@ -54,7 +59,8 @@ impl Node {
         }
     }
 
-    /// After a start, only the check of the log has replayed the records after the snapshot.
+    /// The committed image, or the image of the start check if that is ahead. After a start, only
+    /// that check has replayed the records after the snapshot.
     pub(in crate::node) fn newest_image(&self) -> &Image {
         let committed = self.metadata.committed();
         let checked = self.start_check.image();
@@ -62,18 +68,21 @@ impl Node {
         checked.unwrap_or(committed).image()
     }
 
+    /// The number of topics in the local log, while this node knows of conflicting metadata logs.
     pub(in crate::node) fn topics_of_split(&self) -> Option<usize> {
         self.raft
             .conflict()
             .map(|_| self.newest_image().topic_count())
     }
 
-    /// The end of the replayed records. During a long replay, it is ahead of the published image.
+    /// The end offset of the replayed records. During a long replay, it is ahead of the published
+    /// image.
     pub fn replayed_end(&self) -> Offset {
         self.metadata.working().end()
     }
 
-    /// All records below `end` are committed.
+    /// Handles the commit of all records below `end`: publishes them, and releases the replies that
+    /// waited for them.
     pub(in crate::node) fn records_committed(
         &mut self,
         now: Now,
@@ -83,22 +92,28 @@ impl Node {
         if !self.metadata.raise_high_watermark(end) {
             return;
         }
+
         self.audit.commit(end);
         let commit = OffsetAndEpoch {
             offset: end,
             epoch: self.raft.epoch_of(end.prev()),
         };
         effects.push(Effect::Disk(Command::SaveCommit { commit }));
+
+        // A node without a writer has not replayed these records yet.
         let Some(writer) = self.leading.writer_mut() else {
             return self.replay_more(now, effects);
         };
-        // Control batches do not change the image.
+
+        // The leader has a fork for each of its metadata batches. Control batches have none,
+        // because they do not change the image.
         let mut committed = self.metadata.committed().clone();
         if let Some(fork) = writer.commit(end, now.instant, &mut self.counters.commit_ms) {
             committed = fork.state;
             self.snapshots.add_committed(fork.bytes);
         }
         committed.pass_control_batches(end);
+
         self.publish(committed, effects);
         self.snapshot_if_due(now, effects);
         self.release_committed_replies(now, end, effects);
@@ -112,13 +127,16 @@ impl Node {
         if self.disk.is_reading_for_replay() || self.halted || self.leading.writer().is_some() {
             return;
         }
-        let from = self.metadata.working().end();
-        let committed = self.metadata.high_watermark();
-        if let Some((image, bytes)) = self.start_check.take_committed(committed)
+
+        // The check at the start has replayed the log already, so its image saves a second replay.
+        let start_offset = self.metadata.working().end();
+        let high_watermark = self.metadata.high_watermark();
+        if let Some((image, bytes)) = self.start_check.take_committed(high_watermark)
             && self.metadata.skip_to(image)
         {
             self.snapshots.add_committed(bytes);
         }
+
         let slice_end = self.replayed_end().plus(self.settings.slice as i64);
         while !self.metadata.is_replayed()
             && let Some(batch) = self.disk.batch(self.metadata.working().end())
@@ -132,12 +150,14 @@ impl Node {
             match self.metadata.replay_batches(batch) {
                 Ok(Stop::NotCommitted) => break,
                 Ok(Stop::AtEnd) => self.snapshots.add_committed(bytes),
-                Err(fault) => return self.halt_for_record(fault, effects),
+                Err(error) => return self.halt_for_record(error, effects),
             }
         }
-        if self.metadata.working().end() > from {
+
+        if self.metadata.working().end() > start_offset {
             self.publish_if_complete(now, effects);
         }
+
         if self.metadata.is_replayed() {
             self.activate_if_ready(now, effects);
         } else if self.disk.batch(self.metadata.working().end()).is_none() {
@@ -152,7 +172,8 @@ impl Node {
         }
     }
 
-    /// Publishes only complete replays: a published image makes the next changes copy its parts.
+    /// Publishes the working image once it has all committed records. Publishing earlier would slow
+    /// the replay, because later changes must copy the parts that a published image shares.
     fn publish_if_complete(&mut self, now: Now, effects: &mut Vec<Effect>) {
         if self.metadata.is_replayed() {
             self.publish(self.metadata.working().clone(), effects);
@@ -161,7 +182,7 @@ impl Node {
         }
     }
 
-    /// The disk has read batches from `from` on.
+    /// Replays the batches that the disk has read from the offset `from` on.
     pub(in crate::node) fn replay_read(
         &mut self,
         now: Now,
@@ -170,14 +191,15 @@ impl Node {
         effects: &mut Vec<Effect>,
     ) {
         if from != self.metadata.working().end() {
-            // The image was reset meanwhile.
+            // The working image was replaced during the read, so these batches do not continue it.
             return self.replay_more(now, effects);
         }
+
         self.snapshots.add_committed(batches.len());
         let result = self.metadata.replay_batches(batches);
         let has_replayed = self.metadata.working().end() > from;
         match result {
-            Err(fault) => self.halt_for_record(fault, effects),
+            Err(error) => self.halt_for_record(error, effects),
             Ok(_) if has_replayed => {
                 self.publish_if_complete(now, effects);
                 self.replay_more(now, effects);
@@ -196,9 +218,16 @@ impl Node {
     }
 
     pub(in crate::node) fn publish(&mut self, committed: NodeImage, effects: &mut Vec<Effect>) {
-        let (epoch, is_active) = (self.epoch_below(committed.end()), self.leading.is_active());
-        let (metadata, counters) = (&mut self.metadata, &mut self.counters);
-        effects.push(metadata.publish(committed, epoch, &self.raft, is_active, counters));
+        let last_epoch = self.epoch_below(committed.end());
+        let is_active = self.leading.is_active();
+        let effect = self.metadata.publish(
+            committed,
+            last_epoch,
+            &self.raft,
+            is_active,
+            &mut self.counters,
+        );
+        effects.push(effect);
     }
 
     /// Publishes the same image with the current state of the quorum.
@@ -206,7 +235,8 @@ impl Node {
         self.publish(self.metadata.committed().clone(), effects);
     }
 
-    /// The image of a leader's snapshot is published before raft learns of the snapshot.
+    /// The epoch of the last record below `end`. The newest snapshot is checked first, because the
+    /// image of a leader's snapshot is published before raft learns of that snapshot.
     fn epoch_below(&self, end: Offset) -> Epoch {
         match self.snapshots.stored.snapshots.last() {
             Some(newest) if newest.id.offset == end => newest.id.epoch,

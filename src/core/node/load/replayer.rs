@@ -1,4 +1,5 @@
-//! What a node adds to a replay: its limit of features, their epoch, and the elections.
+//! What a node adds to the replay of an image: it rejects an unsupported metadata.version, tracks
+//! the epoch of the finalized features, and notices elections of partition leaders.
 
 use crate::image::replayer::{Admission, BadRecord, Incomplete, OnFault, Replayer, Visitor};
 use crate::image::{Features, Image};
@@ -18,7 +19,8 @@ pub(in crate::node) enum Policy {
 }
 
 impl Policy {
-    /// Rejects a level that the image knows but this controller does not support.
+    /// Rejects a metadata.version that the image can replay, but that this controller does not
+    /// support.
     fn check_level(self, name: &str, level: i16) -> Result<(), UnsupportedVersion> {
         match self {
             Self::Strict {
@@ -44,7 +46,9 @@ impl Policy {
 #[derive(Clone)]
 pub(in crate::node) struct NodeImage {
     replayer: Replayer,
+    /// The timestamp of the last batch with metadata records.
     written: Timestamp,
+    /// The end offset of the decision that last changed the finalized features.
     features_end: Offset,
     policy: Policy,
 }
@@ -74,23 +78,25 @@ impl NodeImage {
         self.replayer.image()
     }
 
-    /// End of the records in the image, exclusive.
+    /// The end offset of the records in the image, exclusive.
     pub(in crate::node) const fn end(&self) -> Offset {
         self.replayer.end()
     }
 
-    /// Timestamp of the last batch in the image; 0 without one.
+    /// The timestamp of the last batch in the image, or 0 if there is none.
     pub(in crate::node) const fn timestamp(&self) -> Timestamp {
         self.replayer.time()
     }
 
-    /// The same without control batches, which a new leader writes first.
+    /// The timestamp of the last batch with metadata records. It ignores control batches, because
+    /// every new leader writes one first.
     pub(in crate::node) const fn written(&self) -> Timestamp {
         self.written
     }
 
-    /// End of the decision that last changed the features, exclusive. The batch may contain other
-    /// decisions after it. For a loaded snapshot, the end of the snapshot.
+    /// The end offset of the decision that last changed the features, exclusive. Its batch may
+    /// contain other decisions after it. After a snapshot was loaded, this is the end of the
+    /// snapshot.
     pub(in crate::node) const fn features_end(&self) -> Offset {
         self.features_end
     }
@@ -109,34 +115,38 @@ impl NodeImage {
         record: &Record,
         offset: Offset,
     ) -> Result<(), BadRecord> {
-        let mut watch = Watch::new(self.policy, &mut self.features_end, None);
-        self.replayer.visit(Ok(record), offset, &mut watch)
+        let mut visitor = NodeVisitor::new(self.policy, &mut self.features_end, None);
+        self.replayer.visit(Ok(record), offset, &mut visitor)
     }
 
-    /// The records from `begin` on are one decision: if it changed the features, they have its end.
+    /// Marks the records from `begin` on as one complete decision. If it has changed the features,
+    /// `features_end` moves to its end.
     pub(in crate::node) fn end_decision(&mut self, begin: Offset) {
         if self.features_end > begin {
             self.features_end = self.end();
         }
     }
 
-    /// The last records are a batch of this leader with this timestamp.
+    /// Marks the end of a batch that this leader has written with this timestamp.
     pub(in crate::node) const fn end_own_batch(&mut self, timestamp: Timestamp) {
         self.replayer.advance(self.end(), timestamp);
         self.written = timestamp;
     }
 
-    /// This leader has written no further metadata below `end`.
+    /// Advances the image to `end`, over control batches. This leader has written no further
+    /// metadata records below `end`.
     pub(in crate::node) const fn pass_control_batches(&mut self, end: Offset) {
         self.replayer.advance(end, self.timestamp());
     }
 
-    /// This image replaces one with the same features, which keep their epoch.
+    /// Takes `features_end` from an image with the same features that this one replaces, so that
+    /// the features keep their epoch.
     pub(in crate::node) const fn keep_features_end(&mut self, features_end: Offset) {
         self.features_end = features_end;
     }
 
-    /// Replays a batch of the log. The error has the offset of the record.
+    /// Replays a batch of the log, and returns its elections of partition leaders. The error has
+    /// the offset of the bad record, and the reason.
     pub(in crate::node) fn replay_batch(
         &mut self,
         batch: &Batch,
@@ -144,10 +154,12 @@ impl NodeImage {
         if !batch.is_control() {
             self.written = batch.max_timestamp();
         }
+
         let mut elected = Vec::new();
-        let mut watch = Watch::new(self.policy, &mut self.features_end, Some(&mut elected));
-        let replayed = self.replayer.batch(batch, &mut watch);
-        replayed.map_err(|bad| (bad.offset, bad.to_string()))?;
+        let mut visitor = NodeVisitor::new(self.policy, &mut self.features_end, Some(&mut elected));
+        let replayed = self.replayer.batch(batch, &mut visitor);
+        replayed.map_err(|bad_record| (bad_record.offset, bad_record.to_string()))?;
+
         self.end_decision(batch.base_offset());
         Ok(elected)
     }
@@ -158,16 +170,17 @@ impl NodeImage {
     }
 }
 
-/// Applies the policy, and notices changed features and elections.
-struct Watch<'a> {
+/// Applies the policy to each replayed record, and notices changed features and elections.
+struct NodeVisitor<'a> {
     policy: Policy,
-    /// The features before a record that may change them.
-    features: Option<Features>,
+    /// The features before the current record, if that record can change them.
+    features_before: Option<Features>,
     features_end: &'a mut Offset,
+    /// Collects the elections of partition leaders, if the caller wants them.
     elected: Option<&'a mut Vec<Elected>>,
 }
 
-impl<'a> Watch<'a> {
+impl<'a> NodeVisitor<'a> {
     const fn new(
         policy: Policy,
         features_end: &'a mut Offset,
@@ -175,22 +188,25 @@ impl<'a> Watch<'a> {
     ) -> Self {
         Self {
             policy,
-            features: None,
+            features_before: None,
             features_end,
             elected,
         }
     }
 }
 
-impl Visitor for Watch<'_> {
+impl Visitor for NodeVisitor<'_> {
     fn before(&mut self, image: &Image, record: &Record, offset: Offset) -> Admission {
         if let Some(elected) = &mut self.elected {
             elected.extend(Elected::by(record, offset, image));
         }
-        // The end of a transaction publishes the changes in it.
+
+        // The end of a transaction can change the features too, because it makes its records
+        // visible.
         let may_change_features =
             matches!(record, Record::FeatureLevel(_)) || record.is_transaction_mark();
-        self.features = may_change_features.then(|| image.settled().features().clone());
+        self.features_before = may_change_features.then(|| image.settled().features().clone());
+
         match self.policy.check_record(record) {
             Ok(()) => Admission::Replay,
             Err(error) => Admission::Reject(error.to_string()),
@@ -198,7 +214,7 @@ impl Visitor for Watch<'_> {
     }
 
     fn after(&mut self, image: &Image, _: &Record, offset: Offset) {
-        if let Some(before) = &self.features
+        if let Some(before) = &self.features_before
             && before != image.settled().features()
         {
             *self.features_end = offset.next();

@@ -17,26 +17,28 @@ use crate::raft::Write;
 use crate::records::batch::Batch;
 use crate::types::Offset;
 
-/// Limit of one read.
+/// The size limit of one read of the log.
 const READ_BYTES_MAX: usize = 4 << 20;
 
 /// The image after the records that were checked.
 #[derive(Clone)]
-pub(in crate::node) struct Checked {
+pub(in crate::node) struct CheckedImage {
     state: NodeImage,
-    /// Size of the batches after the newest snapshot.
+    /// The total size of the checked batches, which follow the newest snapshot.
     bytes: usize,
 }
 
+/// The stage of the check of the log at the start.
 pub(in crate::node) enum StartCheck {
+    /// The log is being read and replayed.
     Running {
-        checked: Checked,
+        checked: CheckedImage,
         /// Events that wait for the end of the check.
         deferred: Vec<Event>,
     },
-    /// The image waits for the commit of its records.
-    Passed(Checked),
-    /// The image is in use or outdated, or the log had nothing to check.
+    /// The check has passed, and its image waits for the commit of its records.
+    Passed(CheckedImage),
+    /// The checked image is in use or outdated, or the log had nothing to check.
     Over,
 }
 
@@ -46,7 +48,7 @@ impl StartCheck {
             return Self::Over;
         }
         Self::Running {
-            checked: Checked {
+            checked: CheckedImage {
                 state: image.clone(),
                 bytes: 0,
             },
@@ -58,7 +60,7 @@ impl StartCheck {
         matches!(self, Self::Running { .. })
     }
 
-    /// The result of the check, until it is used.
+    /// The image of the whole log, from the end of the check until it is used or discarded.
     pub(in crate::node) const fn image(&self) -> Option<&NodeImage> {
         match self {
             Self::Passed(checked) => Some(&checked.state),
@@ -66,7 +68,8 @@ impl StartCheck {
         }
     }
 
-    /// Returns the event unless it has to wait. The first one that waits begins the check.
+    /// Returns the event, unless it has to wait for the check. The first event that waits starts
+    /// the check.
     pub(in crate::node) fn admit(
         &mut self,
         event: Event,
@@ -80,6 +83,7 @@ impl StartCheck {
         if matches!(event, Event::Disk(_)) {
             return Some(event);
         }
+
         deferred.push(event);
         if deferred.len() == 1 {
             checked.read_more(log_end, disk, effects);
@@ -87,8 +91,8 @@ impl StartCheck {
         None
     }
 
-    /// The disk has read the next batches. After the last ones, returns the events that waited.
-    /// The error has the offset of a record that cannot be replayed.
+    /// Replays the next batches that the disk has read. After the last ones, returns the events
+    /// that have waited. The error has the offset of a record that cannot be replayed.
     pub(in crate::node) fn check(
         &mut self,
         batches: Bytes,
@@ -99,32 +103,37 @@ impl StartCheck {
         let Self::Running { checked, deferred } = self else {
             return Ok(Vec::new());
         };
+
         let from = checked.state.end();
         checked.replay(batches)?;
-        // Missing batches are reported once they are committed.
+
+        // A read without progress also ends the check. The missing batches are reported by the
+        // replay, once they are committed.
         let end = checked.state.end();
         if end > from && end < log_end {
             checked.read_more(log_end, disk, effects);
             return Ok(Vec::new());
         }
+
         let events = std::mem::take(deferred);
         *self = Self::Passed(checked.clone());
         Ok(events)
     }
 
-    /// Discards the image if `write` may replace its records by others.
+    /// Discards the checked image if `write` can remove records that the image contains.
     pub(in crate::node) fn note_write(&mut self, write: &Write) {
         if matches!(write, Write::Truncate { .. } | Write::Restart { .. }) && !self.is_running() {
             *self = Self::Over;
         }
     }
 
-    /// The image with the size of its batches, if all records in it are below `committed`.
+    /// Takes the checked image and the size of its batches, if all its records are below
+    /// `committed`.
     pub(in crate::node) fn take_committed(
         &mut self,
         committed: Offset,
     ) -> Option<(NodeImage, usize)> {
-        let Checked { state, bytes } = match self {
+        let CheckedImage { state, bytes } = match self {
             Self::Passed(checked) if checked.state.end() <= committed => checked.clone(),
             _ => return None,
         };
@@ -133,7 +142,7 @@ impl StartCheck {
     }
 }
 
-impl Checked {
+impl CheckedImage {
     fn read_more(&self, log_end: Offset, disk: &mut DiskQueue, effects: &mut Vec<Effect>) {
         let range = ReadRange {
             from: self.state.end(),
@@ -146,7 +155,7 @@ impl Checked {
     fn replay(&mut self, mut batches: Bytes) -> Result<(), (Offset, String)> {
         loop {
             let next = Batch::take_from(&mut batches);
-            match next.map_err(|fault| (self.state.end(), fault.to_string()))? {
+            match next.map_err(|error| (self.state.end(), error.to_string()))? {
                 Some(batch) if batch.last_offset() < self.state.end() => {}
                 Some(batch) => {
                     self.state.replay_batch(&batch)?;

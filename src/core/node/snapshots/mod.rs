@@ -44,9 +44,10 @@ impl Content for ImageContent {
 }
 
 impl Node {
-    /// See [`super::Event::SnapshotRequested`].
+    /// Handles the operator's request for a snapshot, and logs why if it cannot be written at once.
     pub(super) fn snapshot_requested(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let (newest, committed) = (self.snapshots.newest, self.metadata.committed());
+        let newest = self.snapshots.newest;
+        let committed = self.metadata.committed();
         if self.stopping {
             return tracing::info!("No snapshot is written during the shutdown");
         }
@@ -56,6 +57,7 @@ impl Node {
                  ends at {newest}"
             );
         }
+
         self.snapshots.requested = true;
         if self.snapshots.writing {
             tracing::info!("A snapshot is being written; the requested one will follow it");
@@ -71,11 +73,13 @@ impl Node {
     /// below its end, so it waits for the end of a metadata transaction.
     pub(super) fn snapshot_if_due(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let committed = self.metadata.committed();
-        let (image, end) = (committed.image(), committed.end());
+        let image = committed.image();
+        let end = committed.end();
         if self.stopping || self.halted || image.open_transaction().is_some() {
             return;
         }
-        // A gap changes every partition, so the snapshot would keep a second image in memory.
+        // An epoch bump changes every partition, so a snapshot during it would keep a whole second
+        // image in memory.
         if matches!(self.leading, Leading::Activating { .. }) {
             return;
         }
@@ -83,9 +87,11 @@ impl Node {
         if committed.incomplete().is_some() {
             return;
         }
+
         let Some(why) = self.snapshots.is_due(now.instant, end) else {
             return;
         };
+
         let id = OffsetAndEpoch {
             offset: end,
             epoch: self.raft.epoch_of(end.prev()),
@@ -102,7 +108,7 @@ impl Node {
         })));
     }
 
-    /// The control records of a snapshot: none with static voters.
+    /// The control records for a snapshot that ends at `end`. A quorum with static voters has none.
     fn control_records(&self, end: Offset) -> Vec<crate::records::ControlRecord> {
         let records = match self.raft.kraft_version_at(end) {
             0 => Vec::new(),
@@ -114,6 +120,7 @@ impl Node {
         records.iter().map(disk::control::to_wire).collect()
     }
 
+    /// Records a snapshot that the disk has written, tells raft of it, and applies the retention.
     pub(super) fn snapshot_written(
         &mut self,
         now: Now,
@@ -125,6 +132,7 @@ impl Node {
         tracing::info!("This node wrote the snapshot {id} ({bytes} bytes)");
         self.snapshots.writing = false;
         self.snapshots.last_written = Some((now.instant, bytes));
+
         // If a leader's snapshot has replaced the log meanwhile, the next start deletes the file.
         if id.offset >= self.raft.log_start() {
             self.snapshots.newest = self.snapshots.newest.max(id.offset);
@@ -132,32 +140,36 @@ impl Node {
             if self.raft.newest_snapshot().is_none_or(|newest| newest < id) {
                 self.drive(now, Input::SnapshotWritten(id), effects);
             }
-            // A replica that fetches an older snapshot can complete it until the next check.
+            // While a replica fetches an older snapshot, the deletion waits for the next regular
+            // check, so that the replica can finish.
             if !self.snapshots.is_being_fetched(now.instant) {
                 self.delete_old_snapshots(now, effects);
             }
         }
+
         self.snapshot_if_due(now, effects);
     }
 
-    /// Checks the retention regularly, and repeats a failed snapshot.
+    /// Applies the retention if its regular check is due, and then retries a failed snapshot.
     pub(super) fn check_retention(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let next = now.instant.plus_ms(CHECK_INTERVAL_MS);
-        if now.instant < *self.snapshots.check_at.get_or_insert(next) {
+        let next_check_at = now.instant.plus_ms(CHECK_INTERVAL_MS);
+        if now.instant < *self.snapshots.check_at.get_or_insert(next_check_at) {
             return;
         }
-        self.snapshots.check_at = Some(next);
+        self.snapshots.check_at = Some(next_check_at);
+
         self.delete_old_snapshots(now, effects);
         if self.snapshots.retry_at.is_some() {
             self.snapshot_if_due(now, effects);
         }
     }
 
-    /// Deletes what the retention does not keep.
+    /// Deletes the snapshots and the log that the retention does not keep.
     fn delete_old_snapshots(&mut self, now: Now, effects: &mut Vec<Effect>) {
         if self.stopping || self.halted || self.snapshots.new_start.is_some() {
             return;
         }
+
         let rules = self.snapshots.rules.retention;
         while let Some((deletion, why)) = self.snapshots.stored.next_deletion(rules, now.wall) {
             match deletion {
@@ -192,6 +204,8 @@ impl Node {
         tracing::info!("Deleting the log and snapshots before {to}: {why}");
     }
 
+    /// Records that the disk has deleted the log before the new log start, and continues with the
+    /// retention.
     pub(super) fn log_start_moved(
         &mut self,
         now: Now,
@@ -204,7 +218,8 @@ impl Node {
         self.delete_old_snapshots(now, effects);
     }
 
-    /// The file of a leader's snapshot is complete, or failed.
+    /// Handles the end of the download of a leader's snapshot: loads the file, or tells raft why
+    /// the download has failed.
     pub(super) fn snapshot_received(
         &mut self,
         now: Now,
@@ -214,6 +229,7 @@ impl Node {
     ) {
         let is_disk_full = matches!(outcome, Err(ReceiveError::NoSpace(_)));
         let was_disk_full = std::mem::replace(&mut self.snapshots.is_disk_full, is_disk_full);
+
         match outcome {
             Ok(_) => {
                 self.snapshots.is_loading = true;
@@ -235,8 +251,8 @@ impl Node {
         }
     }
 
-    /// Adopts a loaded snapshot. If the node needs it but cannot replay it, the node cannot
-    /// continue: the leader no longer has the log before it.
+    /// Adopts a snapshot of the leader that the shell has loaded. If the node needs the snapshot
+    /// but cannot replay it, the node halts, because the leader no longer has the log before it.
     pub(super) fn snapshot_loaded(
         &mut self,
         now: Now,
@@ -251,8 +267,9 @@ impl Node {
             Ok(loaded) => loaded.stored.id,
             Err(failed) => failed.id,
         };
-        let is_new = id.offset > self.metadata.committed().end() && self.raft.accepts_snapshot(id);
-        if self.stopping || !is_new {
+        let is_needed =
+            id.offset > self.metadata.committed().end() && self.raft.accepts_snapshot(id);
+        if self.stopping || !is_needed {
             tracing::warn!(target: super::LOAD, "Ignored the loaded snapshot {id}: not needed");
             return self.drive(now, Input::SnapshotFailed(id), effects);
         }
@@ -270,16 +287,18 @@ impl Node {
         if let Err(why) = policy.check_image(&image) {
             return self.halt(format!("The leader's snapshot {id}: {why}"), None, effects);
         }
+
         self.counters.snapshots_loaded += 1;
         tracing::info!(target: super::LOAD, "Adopting the leader's snapshot {id}");
-        let restarts = self.raft.log_ends_before(id);
+        let replaces_log = self.raft.log_ends_before(id);
         let timestamp = stored.last_timestamp.unwrap_or(Timestamp(0));
         let image = NodeImage::new(image, id.offset, timestamp, incomplete, policy);
-        self.metadata.adopt_snapshot(image, restarts);
-        if restarts {
+        self.metadata.adopt_snapshot(image, replaces_log);
+        if replaces_log {
             self.disk.forget_log();
         }
-        self.snapshots.adopt(stored, restarts, now.instant);
+        self.snapshots.adopt(stored, replaces_log, now.instant);
+
         self.publish(self.metadata.working().clone(), effects);
         let loaded = LoadedSnapshot { id, control };
         self.drive(now, Input::SnapshotLoaded(loaded), effects);

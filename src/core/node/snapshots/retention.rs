@@ -4,9 +4,10 @@
 //! its newest record exceeds the age limit; the log then starts at the end of the next snapshot.
 //! The newest snapshot is never deleted. The bootstrap snapshot counts, too.
 //!
-//! In a large cluster, two snapshots exceed the default size limit. Each new one would erase the
-//! history, and incidents cause snapshots. So with the default limits and enough free space, the
-//! snapshot from which the last hour replays stays, and those after it are deleted instead.
+//! In a large cluster, two snapshots exceed the default size limit. Each new snapshot would then
+//! delete the log before it, just when it is needed: incidents cause snapshots. So with the default
+//! limits and enough free space, kraftd keeps the snapshot from which the last hour can be
+//! replayed, and deletes those after it instead.
 
 use crate::disk::StoredSnapshot;
 use crate::types::{OffsetAndEpoch, Timestamp};
@@ -14,34 +15,38 @@ use crate::types::{OffsetAndEpoch, Timestamp};
 /// How long the log stays replayable with the default retention.
 pub const REPLAYABLE_MS: u64 = 3_600_000;
 
-/// With less free space than this and two snapshots, Kafka's rule applies. It is a whole segment.
+/// The log stays replayable only while the disk has this much free space, the size of a log
+/// segment, plus that of two snapshots. Otherwise Kafka's rule applies.
 const FREE_BYTES_MIN: u64 = 1 << 30;
 
+/// The configured limits of the snapshots and the log on disk.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RetentionRules {
-    /// `metadata.max.retention.bytes` for log and snapshots together; `None`: no limit.
+    /// `metadata.max.retention.bytes`, for the log and the snapshots together. `None` means no
+    /// limit.
     pub bytes_max: Option<u64>,
-    /// `metadata.max.retention.ms`; `None`: no limit.
+    /// `metadata.max.retention.ms`. `None` means no limit.
     pub ms_max: Option<u64>,
-    /// How long the log stays replayable despite these limits; `None` if the operator has set one.
+    /// How long the log stays replayable despite these limits. `None` if the operator has
+    /// configured one of the limits.
     pub replayable_ms: Option<u64>,
 }
 
 /// What the retention deletes next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Deletion {
-    /// The log and the snapshots before this snapshot.
+    /// Delete the log and the snapshots before this snapshot.
     Before(OffsetAndEpoch),
-    /// Only this snapshot, which is neither the oldest nor the newest one.
+    /// Delete only this snapshot, which is neither the oldest nor the newest one.
     Only(OffsetAndEpoch),
 }
 
-/// Snapshots and log on disk.
+/// The snapshots and the size of the log on disk.
 #[derive(Clone, Debug, Default)]
 pub struct StoredFiles {
-    /// Complete snapshots, ascending, with the bootstrap snapshot.
+    /// The complete snapshots, oldest first, including the bootstrap snapshot.
     pub snapshots: Vec<StoredSnapshot>,
-    /// Size of the log, with appends that are not durable yet.
+    /// The size of the log, including appends that are not durable yet.
     pub log_bytes: u64,
     /// The free space of the disk before the last snapshot, or else at the start; `None` if it is
     /// unknown.
@@ -49,31 +54,31 @@ pub struct StoredFiles {
 }
 
 impl StoredFiles {
-    /// Adds a durable snapshot, or replaces it.
+    /// Adds a durable snapshot, in place of any with the same id.
     pub(super) fn add(&mut self, snapshot: StoredSnapshot) {
         self.forget(snapshot.id);
-        let at = self
+        let index = self
             .snapshots
             .partition_point(|other| other.id < snapshot.id);
-        self.snapshots.insert(at, snapshot);
+        self.snapshots.insert(index, snapshot);
     }
 
     pub(super) fn forget(&mut self, id: OffsetAndEpoch) {
         self.snapshots.retain(|other| other.id != id);
     }
 
-    /// 0 without a snapshot.
+    /// The size of the newest snapshot, or 0 if there is none.
     pub(super) fn newest_bytes(&self) -> u64 {
         self.snapshots.last().map_or(0, |stored| stored.bytes)
     }
 
-    /// Snapshots older than `id` and this many bytes of the log were deleted.
+    /// Records that the snapshots older than `id`, and `log_bytes` of the log, were deleted.
     pub(super) fn removed(&mut self, id: OffsetAndEpoch, log_bytes: u64) {
         self.snapshots.retain(|other| other.id >= id);
         self.log_bytes = self.log_bytes.saturating_sub(log_bytes);
     }
 
-    /// The next deletion, and why.
+    /// What to delete next, with the reason for the log message.
     pub(super) fn next_deletion(
         &self,
         rules: RetentionRules,
@@ -82,8 +87,11 @@ impl StoredFiles {
         let (next, why) = self.next_start(rules, now)?;
 
         let needed_bytes = FREE_BYTES_MIN.saturating_add(self.newest_bytes().saturating_mul(2));
-        let has_space = self.free_bytes.is_some_and(|free| free > needed_bytes);
-        // A time far ahead is that of a wrong clock, and must not keep the log until then.
+        let has_space = self
+            .free_bytes
+            .is_some_and(|free_bytes| free_bytes > needed_bytes);
+        // A timestamp far in the future comes from a wrong clock, and must not keep the log until
+        // then.
         let is_within = |period_ms| {
             let time = self.snapshots[1].last_timestamp;
             time.is_some_and(|time| time.0.abs_diff(now.0) < period_ms)
@@ -97,10 +105,11 @@ impl StoredFiles {
         }
     }
 
-    /// A snapshot between the oldest and the newest one that no replay of the last period needs.
+    /// A snapshot between the oldest and the newest one that is not needed to replay the last
+    /// `period_ms`.
     ///
-    /// The first snapshot of the period after the oldest one stays, to replace it later. Without
-    /// that, the log of a cluster with frequent snapshots would grow for ever.
+    /// The first snapshot that is at least a period newer than the oldest one stays, to replace it
+    /// later. Without that, the log of a cluster with frequent snapshots would grow for ever.
     fn needless_snapshot(&self, period_ms: u64) -> Option<OffsetAndEpoch> {
         let [oldest, between @ .., _newest] = &self.snapshots[..] else {
             return None;
@@ -116,7 +125,7 @@ impl StoredFiles {
         needless.map(|snapshot| snapshot.id)
     }
 
-    /// If Kafka's rule deletes the oldest snapshot: the snapshot after it, and why.
+    /// If Kafka's rule deletes the oldest snapshot, returns the snapshot after it and the reason.
     fn next_start(
         &self,
         rules: RetentionRules,
@@ -125,6 +134,7 @@ impl StoredFiles {
         let [oldest, next, ..] = &self.snapshots[..] else {
             return None;
         };
+
         let log = self.log_bytes;
         let snapshots: u64 = self.snapshots.iter().map(|stored| stored.bytes).sum();
         let total = log.saturating_add(snapshots);
@@ -134,10 +144,12 @@ impl StoredFiles {
             );
             return Some((next.id, why));
         }
-        let last = oldest.last_timestamp?;
-        let ms = u64::try_from(now.0.saturating_sub(last.0)).unwrap_or(0);
-        let allowed = rules.ms_max.filter(|allowed| ms > *allowed)?;
-        let why = format!("its newest record is {ms} ms old, more than the allowed {allowed} ms");
+
+        let last_timestamp = oldest.last_timestamp?;
+        let age_ms = u64::try_from(now.0.saturating_sub(last_timestamp.0)).unwrap_or(0);
+        let allowed = rules.ms_max.filter(|allowed| age_ms > *allowed)?;
+        let why =
+            format!("its newest record is {age_ms} ms old, more than the allowed {allowed} ms");
         Some((next.id, why))
     }
 }

@@ -5,54 +5,60 @@ use crate::disk::StoredSnapshot;
 use crate::node::status::Status;
 use crate::types::{Instant, Now, Offset, OffsetAndEpoch};
 
-/// Time between two checks of the retention, like in Kafka. Also the pause before a failed snapshot
-/// is written again, unless the operator requests one: each attempt may fill the disk for a moment
-/// and reads the whole image.
+/// The interval between two checks of the retention, as in Kafka. It is also the backoff before a
+/// failed snapshot is written again, unless the operator requests one: each attempt reads the whole
+/// image, and may fill the disk for a moment.
 pub(super) const CHECK_INTERVAL_MS: u64 = 60_000;
 
 /// A commit of this size belongs to a burst, such as the restart of a broker with many partitions.
 const BURST_BYTES: u64 = 32 << 10;
-/// The time without such a commit that ends a burst.
-const CALM_MS: u64 = 700;
+/// A burst has ended after this long without a commit of [`BURST_BYTES`].
+const BURST_END_MS: u64 = 700;
 
+/// The configs that determine when snapshots are written and deleted.
 #[derive(Clone, Copy, Debug)]
 pub struct SnapshotRules {
-    /// `metadata.log.max.record.bytes.between.snapshots`
+    /// A snapshot is due after this many committed bytes:
+    /// `metadata.log.max.record.bytes.between.snapshots`.
     pub bytes_between: u64,
-    /// `metadata.log.max.snapshot.interval.ms`; `None`: no limit.
+    /// A snapshot is due after this time: `metadata.log.max.snapshot.interval.ms`. `None` means no
+    /// limit.
     pub interval_ms: Option<u64>,
     pub retention: RetentionRules,
 }
 
+/// The snapshots of a node: those on disk, those in progress, and when the next one is due.
 pub(in crate::node) struct Snapshots {
     pub(super) rules: SnapshotRules,
-    /// Committed bytes since the newest snapshot.
+    /// The bytes that were committed since the newest snapshot.
     bytes: u64,
-    /// `bytes` at the last check for a due snapshot, which follows each commit.
+    /// The value of `bytes` at the last check for a due snapshot, which follows each commit.
     checked_bytes: u64,
     /// When the current burst counts as ended.
-    calm_at: Instant,
-    /// End of the newest snapshot, exclusive; 0 without one.
+    burst_ends_at: Instant,
+    /// The end offset of the newest snapshot, exclusive, or 0 if there is none.
     pub(super) newest: Offset,
-    /// Time of the newest snapshot, or of the start; `None` before the first check.
+    /// When the newest snapshot was begun or adopted, or else the time of the first check for a due
+    /// snapshot. `None` before that check.
     since: Option<Instant>,
-    /// The operator requested a snapshot.
+    /// Whether the operator has requested a snapshot that has not begun yet.
     pub(super) requested: bool,
     pub(super) writing: bool,
-    /// The last snapshot failed: when to write it again.
+    /// When to try again, if the last snapshot could not be written.
     pub(super) retry_at: Option<Instant>,
     pub(in crate::node) stored: StoredFiles,
-    /// The log start is moving to the end of this snapshot.
+    /// The snapshot to whose end the disk is moving the log start, if it is moving it.
     pub(super) new_start: Option<OffsetAndEpoch>,
-    /// When to check the retention; `None` before the first check.
+    /// When to check the retention next. `None` before the first check.
     pub(super) check_at: Option<Instant>,
     /// When a replica last fetched a part of a snapshot.
     fetched_at: Option<Instant>,
-    /// The disk had no space for the last part of the leader's snapshot. This was logged.
+    /// Whether the disk had no space for the last part of the leader's snapshot. The warning is
+    /// then not repeated.
     pub(in crate::node) is_disk_full: bool,
-    /// The shell is replaying the leader's snapshot.
+    /// Whether the shell is replaying the leader's snapshot.
     pub(super) is_loading: bool,
-    /// Time and size of the last snapshot that this process wrote.
+    /// The time and size of the last snapshot that this process wrote.
     pub(super) last_written: Option<(Instant, u64)>,
 }
 
@@ -66,7 +72,7 @@ impl Snapshots {
             rules,
             bytes: 0,
             checked_bytes: 0,
-            calm_at: Instant(0),
+            burst_ends_at: Instant(0),
             newest,
             since: None,
             requested: false,
@@ -82,7 +88,7 @@ impl Snapshots {
         }
     }
 
-    /// Adds the size of committed batches.
+    /// Counts the size of committed batches towards the next snapshot.
     pub(in crate::node) fn add_committed(&mut self, bytes: usize) {
         self.bytes = self.bytes.saturating_add(bytes as u64);
     }
@@ -95,7 +101,7 @@ impl Snapshots {
         self.stored.log_bytes = self.stored.log_bytes.saturating_sub(bytes);
     }
 
-    /// A replica fetches a part of a snapshot.
+    /// Records that a replica has fetched a part of a snapshot.
     pub(in crate::node) const fn note_fetch(&mut self, now: Instant) {
         self.fetched_at = Some(now);
     }
@@ -104,15 +110,19 @@ impl Snapshots {
         self.is_loading
     }
 
+    /// Adds the snapshots and the size of the log to `status`.
     pub(in crate::node) fn describe(&self, now: Now, status: &mut Status) {
         let snapshots = self.stored.snapshots.iter().copied();
-        status.snapshots = snapshots.filter(|it| it.id.offset > Offset::ZERO).collect();
+        status.snapshots = snapshots
+            .filter(|snapshot| snapshot.id.offset > Offset::ZERO)
+            .collect();
         status.snapshot_written = self
             .last_written
-            .map(|(at, bytes)| (now.wall_at(at), bytes));
+            .map(|(written_at, bytes)| (now.wall_at(written_at), bytes));
         status.log_bytes = self.stored.log_bytes;
     }
 
+    /// Records that the write of a snapshot begins.
     pub(super) fn begin(&mut self, now: Instant) {
         self.writing = true;
         self.requested = false;
@@ -121,14 +131,15 @@ impl Snapshots {
         self.since = Some(now);
     }
 
-    /// A snapshot of the leader is loaded. `restarts`: it replaces the log.
-    pub(super) fn adopt(&mut self, stored: StoredSnapshot, restarts: bool, now: Instant) {
+    /// Records a loaded snapshot of the leader. `replaces_log` tells whether it replaces the local
+    /// log.
+    pub(super) fn adopt(&mut self, stored: StoredSnapshot, replaces_log: bool, now: Instant) {
         self.bytes = 0;
         self.newest = stored.id.offset;
         self.since = Some(now);
         self.retry_at = None;
         self.stored.add(stored);
-        if restarts {
+        if replaces_log {
             self.stored.removed(stored.id, u64::MAX);
         }
     }
@@ -136,23 +147,26 @@ impl Snapshots {
     /// Whether a replica is probably fetching a snapshot.
     pub(super) fn is_being_fetched(&self, now: Instant) -> bool {
         let fetched_at = self.fetched_at;
-        fetched_at.is_some_and(|at| now.since(at) < CHECK_INTERVAL_MS)
+        fetched_at.is_some_and(|fetched_at| now.since(fetched_at) < CHECK_INTERVAL_MS)
     }
 
+    /// When to check the retention next.
     pub(in crate::node) fn next_check(&self) -> Instant {
         self.check_at.unwrap_or(Instant::NEVER)
     }
 
-    /// A snapshot could not be written. The node continues, because the log has all records.
+    /// Handles a snapshot that could not be written, and schedules a retry. The node continues,
+    /// because the log has all records.
     pub(in crate::node) fn not_written(&mut self, now: Instant, id: OffsetAndEpoch, reason: &str) {
         self.writing = false;
-        // The disk may be full.
+        // The disk may be full, so the retention must not rely on the last measured free space.
         self.stored.free_bytes = None;
         if id.offset <= self.newest {
             return tracing::warn!(
                 "Snapshot {id} was not written: {reason} A newer one replaced it"
             );
         }
+
         let retry_at = now.plus_ms(CHECK_INTERVAL_MS);
         self.retry_at = Some(retry_at);
         // Schedule the retry, because there may be no further commit to trigger it.
@@ -164,37 +178,44 @@ impl Snapshots {
         );
     }
 
-    /// A snapshot keeps its image in memory, and a burst soon makes that a whole second copy. So
-    /// it waits for the end of the burst, but only until twice the bytes are committed.
-    fn waits_for_calm(&mut self, now: Instant) -> bool {
+    /// Tracks bursts of commits, and returns whether a snapshot should wait for the end of one. A
+    /// snapshot keeps its image in memory, and a burst soon makes that a whole second copy. The
+    /// wait ends when twice the configured bytes are committed.
+    fn waits_for_burst_end(&mut self, now: Instant) -> bool {
         let checked_before = std::mem::replace(&mut self.checked_bytes, self.bytes);
         if self.bytes.saturating_sub(checked_before) >= BURST_BYTES {
-            self.calm_at = now.plus_ms(CALM_MS);
+            self.burst_ends_at = now.plus_ms(BURST_END_MS);
         }
-        now < self.calm_at && self.bytes < self.rules.bytes_between.saturating_mul(2)
+        now < self.burst_ends_at && self.bytes < self.rules.bytes_between.saturating_mul(2)
     }
 
-    /// Whether to write a snapshot of the records below `end`, and why.
+    /// If a snapshot of the records below `end` is due, returns the reason for the log message.
     pub(super) fn is_due(&mut self, now: Instant, end: Offset) -> Option<String> {
         let since = *self.since.get_or_insert(now);
-        let waits_for_calm = self.waits_for_calm(now);
+        let waits_for_burst_end = self.waits_for_burst_end(now);
         if self.writing || end <= self.newest {
             return None;
         }
+
         if self.requested {
             return Some("requested by the operator".to_owned());
         }
-        if let Some(at) = self.retry_at {
-            return (now >= at).then(|| "the last attempt failed".to_owned());
+        if let Some(retry_at) = self.retry_at {
+            return (now >= retry_at).then(|| "the last attempt failed".to_owned());
         }
-        if self.bytes >= self.rules.bytes_between && !waits_for_calm {
+
+        if self.bytes >= self.rules.bytes_between && !waits_for_burst_end {
             return Some(format!(
                 "{} bytes were committed since the last snapshot",
                 self.bytes
             ));
         }
+
         let age = now.since(since);
-        let is_old = self.rules.interval_ms.is_some_and(|ms| age >= ms);
+        let is_old = self
+            .rules
+            .interval_ms
+            .is_some_and(|interval_ms| age >= interval_ms);
         is_old.then(|| format!("the last snapshot is {age} ms old"))
     }
 }

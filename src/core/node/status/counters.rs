@@ -4,10 +4,10 @@ use crate::controller::safeguards::ComparisonCounts;
 use crate::types::Instant;
 use crate::types::statistics::{Rates, Series};
 
-/// Counts since the start of the process.
+/// What a node has counted since the start of its process.
 #[derive(Clone, Debug, Default)]
 pub struct Counters {
-    /// Leaders that this node has seen.
+    /// How many leaders this node has seen.
     pub new_leaders: u64,
     /// The time without a leader before each election.
     pub election_ms: Series,
@@ -21,7 +21,8 @@ pub struct Counters {
     pub queue_ms: Series,
     /// How long each step of the core thread took, in microseconds.
     pub busy_us: Series,
-    /// Requests that waited too long or met an overloaded controller, including heartbeats.
+    /// Requests, including heartbeats, that were rejected because they were queued for too long or
+    /// the controller was overloaded.
     pub timed_out_requests: u64,
     pub timed_out_heartbeats: u64,
     /// Brokers that this node has fenced at once, because they had crashed.
@@ -36,7 +37,7 @@ pub struct Counters {
     pub elr_elections: u64,
     pub unclean_election_rates: Rates,
     pub elr_election_rates: Rates,
-    /// Committed elections that have overruled Kafka's choice.
+    /// Committed elections of another replica than Kafka would have elected.
     pub rescues: u64,
     pub snapshots_loaded: u64,
     /// Decisions with invalid records, and records that an observer skipped.
@@ -44,7 +45,7 @@ pub struct Counters {
 }
 
 impl Counters {
-    /// Forgets the values that are no longer recent.
+    /// Advances the time windows of all series and rates to `now`, which drops the old values.
     pub(in crate::node) fn advance(&mut self, now: Instant) {
         for series in [
             &mut self.election_ms,

@@ -1,7 +1,8 @@
 //! The state of a node for health checks, metrics and people.
 //!
-//! Times are those of the monotonic clock, shown as the wall clock was at [`Status::at`]. Compare
-//! them only with each other and with `at`, never with another status or with the wall clock.
+//! Times are measured with the monotonic clock, and converted with the wall clock at
+//! [`Status::at`]. Compare them only with each other and with `at`, never with another status or
+//! with the wall clock.
 
 pub(super) mod counters;
 mod report;
@@ -24,9 +25,9 @@ use crate::types::{BrokerNote, Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uui
 /// The state of a node at one time.
 #[derive(Clone, Debug, Default)]
 pub struct Status {
-    /// When it was taken. An old status means that the core thread is blocked.
+    /// When this status was taken. An old status means that the core thread is blocked.
     pub at: Timestamp,
-    /// What the wall clock showed at the start; only for display.
+    /// The wall-clock time at the start of the process, only for display.
     pub started: Timestamp,
     pub uptime_ms: u64,
     pub node_id: NodeId,
@@ -38,16 +39,16 @@ pub struct Status {
     /// Whether this node is the active controller.
     pub is_active: bool,
     pub is_stopping: bool,
-    /// See [`super::Published::is_current`].
+    /// Whether the metadata has caught up since the start; see [`super::Published::is_current`].
     pub is_current: bool,
     pub epoch: Epoch,
     pub vote: Option<ReplicaKey>,
-    /// This node, or a leader that responds to it.
+    /// The leader, if it is this node or has recently responded to this node.
     pub leader: Option<NodeId>,
-    /// Since when this node has had this leader, or none.
+    /// Since when this node has had its current leader, or has been without one.
     pub leader_since: Timestamp,
     pub last_election: Option<Election>,
-    /// The epoch and the time in which this node last saw a leader that commits.
+    /// The epoch and the time at which this node last saw evidence that the quorum commits.
     pub last_progress: Option<(Epoch, Timestamp)>,
     /// How long ago the metadata last had all records that were known to be committed.
     pub metadata_age_ms: u64,
@@ -55,69 +56,76 @@ pub struct Status {
     pub was_called: bool,
     pub reachability: Reachability,
     pub kraft_version: u16,
-    /// `controller.quorum.voters` is set, but the log has the voters.
+    /// Whether `controller.quorum.voters` is set but ignored, because the log has the voters.
     pub ignores_static_voters: bool,
     pub has_uncommitted_voter_change: bool,
     pub voters: Vec<Replica>,
-    /// As the leader knows them.
+    /// The observers that the leader knows.
     pub observers: Vec<Replica>,
-    /// When another node, the leader, has reported on the replicas.
+    /// When the leader reported the progress of the replicas, if the leader is another node.
     pub reported_at: Option<Timestamp>,
     /// The bootstrap servers that this node has called, by `host:port`.
     pub bootstrap_servers: Vec<(String, Connection)>,
     pub log_start: Offset,
-    /// Exclusive.
+    /// The log end offset, exclusive.
     pub log_end: Offset,
     pub log_end_epoch: Epoch,
     pub log_bytes: u64,
-    /// As the leader reported it last, so it may exceed `log_end`.
+    /// The high watermark as the leader reported it last, so it may exceed `log_end`.
     pub high_watermark: Option<Offset>,
     /// The snapshots on disk, oldest first, without the bootstrap snapshot.
     pub snapshots: Vec<StoredSnapshot>,
-    /// Time and size of the last snapshot that this process wrote.
+    /// The time and size of the last snapshot that this process wrote.
     pub snapshot_written: Option<(Timestamp, u64)>,
     pub download: Option<DownloadProgress>,
-    /// See [`crate::raft::Raft::disk_overdue_ms`].
+    /// For how long this node's disk has completed no write, if that is too long; see
+    /// [`crate::raft::Raft::disk_overdue_ms`].
     pub disk_overdue_ms: Option<u64>,
-    /// The same of the leader, as it reported last.
+    /// The leader's `disk_overdue_ms`, as the leader reported it last.
     pub leader_disk_overdue_ms: Option<u64>,
     /// Milliseconds since the last heartbeat of each broker with a session. Only the active
     /// controller knows them.
     pub heartbeat_ages_ms: BTreeMap<NodeId, u64>,
-    /// Those of the leader, if it is kraftd.
+    /// The active controller's notes about individual brokers, if it is kraftd.
     pub notes: Vec<BrokerNote>,
     /// What this node would respond to DescribeQuorum.
     pub own_answer: Option<DescribeQuorumResponse>,
-    /// The last response of another node, the leader, to DescribeQuorum, while it is recent.
+    /// The leader's last response to DescribeQuorum, if it is recent and the leader is another
+    /// node.
     pub leader_answer: Option<DescribeQuorumResponse>,
-    /// Those of this controller, and of the kraftd voters that have answered.
+    /// The state of each protection on this controller, and on the kraftd voters that have
+    /// responded.
     pub protections: BTreeMap<NodeId, Arc<[Standing]>>,
-    /// Those of this node, and those of a kraftd leader.
+    /// The clients that this node has refused, and those that a kraftd leader has refused.
     pub refusals: Vec<Refusal>,
-    /// The listeners whose certificate is overdue for a renewal, each with its end.
+    /// The listeners whose certificate is overdue for renewal, each with the time at which it
+    /// expires.
     pub expiring: Vec<(String, Timestamp)>,
-    /// Whether a controller is kraftd, as far as it has responded.
+    /// For each controller that has responded, whether it is kraftd.
     pub is_kraftd: BTreeMap<NodeId, bool>,
-    /// `broker.session.timeout.ms`
+    /// The configured `broker.session.timeout.ms`.
     pub session_timeout_ms: u64,
+    /// The records that an observer has skipped.
     pub incomplete: Option<Incomplete>,
-    /// What this node is recovering from.
+    /// The loss of votes or records from which this node is recovering.
     pub loss: Option<Loss>,
     pub proven_loss: Option<ProvenLoss>,
-    /// Set while this node waits for the choice of a history.
+    /// The conflict of metadata logs, while this node waits for the operator to choose one of them.
     pub conflict: Option<HistoryConflict>,
-    /// The number of topics in its own history then.
+    /// The number of topics in this node's log, while it knows of conflicting metadata logs.
     pub topics: Option<usize>,
     pub counters: Counters,
-    /// Of an observer that reads the files of another node. It knows nothing else of the quorum
-    /// than `leader`, `epoch` and `kraft_version`.
+    /// The state of the followed files, on an observer that reads the files of another node. Of the
+    /// quorum, such an observer knows only `leader`, `epoch` and `kraft_version`.
     pub source: Option<SourceState>,
-    /// Of an observer that has only what the brokers tell. Its log is a journal of its own.
+    /// The state of the metadata, on an observer with broker access only. Its log is a local
+    /// journal, not the quorum's log.
     pub brokers: Option<BrokersState>,
-    /// Of an observer that rehearses.
+    /// The counts of the rehearsal, on an observer that rehearses the controller's decisions.
     pub rehearsed: Option<crate::controller::rehearsal::Counts>,
 }
 
+/// The state of the metadata of an observer with broker access only.
 #[derive(Clone, Debug)]
 pub struct BrokersState {
     /// Why the metadata may be outdated, as a sentence.
@@ -127,16 +135,16 @@ pub struct BrokersState {
 /// The files that an observer follows.
 #[derive(Clone, Debug)]
 pub struct SourceState {
-    /// For how long they have not grown; `None` if they never did while the observer watched.
+    /// For how long the files have not grown. `None` if they never grew while the observer watched.
     pub idle_ms: Option<u64>,
-    /// The timestamp of their newest record.
+    /// The timestamp of the newest record in the files.
     pub newest: Timestamp,
-    /// Why the last attempt to copy them failed.
+    /// Why the last attempt to copy the files failed.
     pub error: Option<String>,
 }
 
 impl Status {
-    /// Whether an observer has skipped more than feature levels.
+    /// Whether an observer has skipped records other than unknown feature levels.
     pub fn lacks_content(&self) -> bool {
         self.incomplete
             .as_ref()
@@ -144,14 +152,14 @@ impl Status {
     }
 
     pub fn is_voter(&self) -> bool {
-        let is_own = |it: &Replica| {
-            it.id == self.node_id
-                && (it.directory_id.is_nil() || it.directory_id == self.directory_id)
+        let is_this_node = |voter: &Replica| {
+            voter.id == self.node_id
+                && (voter.directory_id.is_nil() || voter.directory_id == self.directory_id)
         };
-        self.voters.iter().any(is_own)
+        self.voters.iter().any(is_this_node)
     }
 
-    /// The time of the replicas' progress, by this node's clock.
+    /// When the progress of the replicas was reported, by this node's clock.
     pub fn report_time(&self) -> Timestamp {
         self.reported_at.unwrap_or(self.at)
     }
@@ -170,14 +178,14 @@ impl Status {
     }
 }
 
-/// Whether other voters can connect and log in to this node. A follower fetches without that, but
-/// it can then neither vote nor lead.
+/// Whether other voters can connect and authenticate to this node. A follower can fetch without
+/// that, but it can then neither vote nor lead.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Reachability {
     #[default]
     Unknown,
     Confirmed,
-    /// The reason, as a clause.
+    /// Other voters cannot reach this node. The text is the reason, as a clause of a sentence.
     Failed(String),
 }
 
@@ -187,7 +195,7 @@ pub struct Election {
     pub epoch: Epoch,
     pub leader: NodeId,
     pub ended: Timestamp,
-    /// From the last response of the previous leader to the first one of this leader.
+    /// The time from the last response of the previous leader to the first response of this leader.
     pub duration_ms: u64,
 }
 
@@ -195,35 +203,37 @@ pub struct Election {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Replica {
     pub id: NodeId,
-    /// Nil in a static quorum.
+    /// The id of the replica's metadata directory. It is nil in a static quorum.
     pub directory_id: Uuid,
-    /// `host:port`; observers have none.
+    /// The `host:port` of a voter. Observers have no address.
     pub address: Option<String>,
     pub log_end: Option<Offset>,
     pub last_fetch: Option<Timestamp>,
     pub last_caught_up: Option<Timestamp>,
-    /// The connection from this node; `None` if it was never called.
+    /// The connection from this node to the replica. `None` if this node has never called it.
     pub connection: Option<Connection>,
 }
 
 impl Replica {
+    /// Converts the progress that the leader reports, in which a negative value means unknown.
     pub fn of(state: &ReplicaState) -> Self {
-        let known = |value: i64| (value >= 0).then_some(value);
+        let if_known = |value: i64| (value >= 0).then_some(value);
         Self {
             id: state.key.id,
             directory_id: state.key.directory,
-            log_end: known(state.log_end).map(Offset),
-            last_fetch: known(state.last_fetch).map(Timestamp),
-            last_caught_up: known(state.last_caught_up).map(Timestamp),
+            log_end: if_known(state.log_end).map(Offset),
+            last_fetch: if_known(state.last_fetch).map(Timestamp),
+            last_caught_up: if_known(state.last_caught_up).map(Timestamp),
             ..Self::default()
         }
     }
 
-    /// `host:port`, with brackets around an IPv6 address.
+    /// Formats `host:port`, with brackets around an IPv6 address.
     pub fn address(host: &str, port: u16) -> String {
-        match host.contains(':') {
-            true => format!("[{host}]:{port}"),
-            false => format!("{host}:{port}"),
+        if host.contains(':') {
+            format!("[{host}]:{port}")
+        } else {
+            format!("{host}:{port}")
         }
     }
 }
@@ -234,7 +244,7 @@ pub struct Connection {
     pub is_open: bool,
     /// Why the last attempt failed or the last connection ended.
     pub error: Option<String>,
-    /// Since when there have been only errors.
+    /// Since when the connection has had only errors.
     pub failing_since: Option<Timestamp>,
     pub last_response: Option<Timestamp>,
 }

@@ -1,4 +1,4 @@
-//! The part of a [`Status`] that raft and the settings determine.
+//! The part of a [`Status`] that comes from raft and from the config.
 
 use super::{Replica, Status};
 use crate::controller::Settings;
@@ -6,7 +6,16 @@ use crate::raft::{Raft, VoterNode};
 use crate::types::Now;
 
 impl Status {
+    /// A status with only the fields that come from raft and from the config.
     pub(in crate::node) fn of_quorum(raft: &Raft, settings: &Settings, now: Now) -> Self {
+        // Raft keeps a conflict until the recovery has ended. The status shows it only while it
+        // halts this node.
+        let conflict = if raft.is_halted_by_conflict() {
+            raft.conflict()
+        } else {
+            None
+        };
+
         let mut status = Self {
             at: now.wall,
             node_id: raft.key().id,
@@ -21,7 +30,7 @@ impl Status {
             voters: raft
                 .reported_voters()
                 .iter()
-                .map(|it| voter(raft, it))
+                .map(|voter| voter_status(raft, voter))
                 .collect(),
             log_start: raft.log_start(),
             log_end: raft.log_end(),
@@ -33,9 +42,11 @@ impl Status {
             loss: raft.loss(),
             own_answer: Some(raft.describe(now)),
             proven_loss: raft.proven_loss(),
-            conflict: raft.conflict().filter(|_| raft.is_halted_by_conflict()),
+            conflict,
             ..Self::default()
         };
+
+        // Only the leader knows the progress of the other replicas.
         if let Some((voters, observers)) = raft.replicas(now) {
             status.add_progress(&voters, &observers);
             status.leader_disk_overdue_ms = status.disk_overdue_ms;
@@ -44,7 +55,8 @@ impl Status {
     }
 }
 
-fn voter(raft: &Raft, voter: &VoterNode) -> Replica {
+/// The status of a voter without the leader's report. Only the local voter has a log end offset.
+fn voter_status(raft: &Raft, voter: &VoterNode) -> Replica {
     let peer = raft.peer_at(voter.key.id, &voter.endpoints);
     Replica {
         id: voter.key.id,

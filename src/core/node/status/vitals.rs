@@ -8,12 +8,14 @@ use crate::raft::{self, Raft};
 use crate::types::silence::LEADER_LOST_MS;
 use crate::types::{Epoch, Instant, NodeId, Now, Offset};
 
-/// The last leader that responded to this node, or this node as the leader.
+/// The contact with the last leader that responded to this node, or with itself as the leader.
 #[derive(Clone, Copy)]
 struct LeaderContact {
     epoch: Epoch,
-    since: Instant,
-    last: Instant,
+    /// The first contact with this leader.
+    first_at: Instant,
+    /// The latest contact with this leader.
+    last_at: Instant,
 }
 
 /// The last evidence that the quorum commits.
@@ -27,19 +29,20 @@ struct Progress {
 /// How old the published metadata is.
 #[derive(Clone, Copy, Default)]
 struct Freshness {
-    /// The metadata has all records that this node knew of at that time.
+    /// The published metadata has all records that this node knew to be committed at this time.
     complete_at: Instant,
-    /// The next end to reach, and when this node learned of it.
+    /// The next high watermark for the metadata to reach, and when this node learned of it.
     awaited: (Offset, Instant),
 }
 
+/// What this node has seen of the leader and of commits, for its status.
 #[derive(Default)]
 pub(in crate::node) struct Vitals {
     leader_contact: Option<LeaderContact>,
     last_election: Option<Election>,
     progress: Option<Progress>,
     freshness: Freshness,
-    /// See [`Status::was_called`].
+    /// Whether a vote request or a leader's announcement has reached this process.
     was_called: bool,
 }
 
@@ -59,11 +62,21 @@ impl Vitals {
             self.progress = self.new_progress(raft, metadata, now).or(self.progress);
             self.update_freshness(raft, metadata, now);
         }
-        let since = |it: LeaderContact| now.wall_at(leader.map_or(it.last, |_| it.since));
+
+        // Without a responding leader, the time counts from the last contact.
+        let since = |contact: LeaderContact| {
+            now.wall_at(if leader.is_some() {
+                contact.first_at
+            } else {
+                contact.last_at
+            })
+        };
         status.leader = leader;
         status.leader_since = self.leader_contact.map(since).unwrap_or_default();
         status.last_election = self.last_election;
-        status.last_progress = self.progress.map(|it| (it.epoch, now.wall_at(it.at)));
+        status.last_progress = self
+            .progress
+            .map(|progress| (progress.epoch, now.wall_at(progress.at)));
         status.metadata_age_ms = now.instant.since(self.freshness.complete_at);
         status.was_called = self.was_called;
     }
@@ -75,7 +88,8 @@ impl Vitals {
         );
     }
 
-    /// This node, or a leader that responds to it.
+    /// The leader, if it is this node or has recently responded to this node. While this node loads
+    /// the leader's snapshot, an older response counts too.
     pub(in crate::node) fn responding_leader(
         &self,
         raft: &Raft,
@@ -83,7 +97,7 @@ impl Vitals {
         now: Now,
     ) -> Option<NodeId> {
         let responds = self.leader_contact.is_some_and(|contact| {
-            let is_recent = now.instant.since(contact.last) < LEADER_LOST_MS;
+            let is_recent = now.instant.since(contact.last_at) < LEADER_LOST_MS;
             contact.epoch == raft.epoch() && (is_recent || snapshots.is_loading())
         });
         raft.leader().filter(|id| {
@@ -91,48 +105,65 @@ impl Vitals {
         })
     }
 
-    /// The quorum makes progress if its leader has committed a record of its own epoch, and either
-    /// the commit offset has advanced or no record waits. So an idle quorum needs no writes.
+    /// The current evidence of progress, if any. The quorum makes progress if its leader has
+    /// committed a record of its own epoch, and either the commit offset has advanced or no record
+    /// is waiting. So an idle quorum needs no writes to show progress.
     fn new_progress(&self, raft: &Raft, metadata: &Metadata, now: Now) -> Option<Progress> {
-        let (epoch, committed) = (raft.epoch(), raft.high_watermark()?);
-        let has_advanced = self.progress.is_none_or(|it| it.committed < committed);
+        let epoch = raft.epoch();
+        let committed = raft.high_watermark()?;
+        let has_advanced = self
+            .progress
+            .is_none_or(|progress| progress.committed < committed);
         let is_idle = committed >= raft.log_end().max(metadata.reported().unwrap_or_default());
-        let at = match raft.is_leader() {
-            true => now.instant,
-            false => self.leader_contact?.last,
+
+        // A follower's evidence is only as recent as the leader's last response.
+        let at = if raft.is_leader() {
+            now.instant
+        } else {
+            self.leader_contact?.last_at
         };
-        (raft.epoch_of(committed.prev()) == epoch && (has_advanced || is_idle)).then_some(
-            Progress {
-                epoch,
-                at,
-                committed,
-            },
-        )
+
+        let has_committed_in_epoch = raft.epoch_of(committed.prev()) == epoch;
+        (has_committed_in_epoch && (has_advanced || is_idle)).then_some(Progress {
+            epoch,
+            at,
+            committed,
+        })
     }
 
+    /// Updates the time at which the published metadata was last complete.
     fn update_freshness(&mut self, raft: &Raft, metadata: &Metadata, now: Now) {
         let (awaited, learned_at) = self.freshness.awaited;
-        let known = raft.high_watermark().max(metadata.reported());
-        let known = known.unwrap_or_default();
-        if metadata.published().end >= known {
+        let high_watermark = raft.high_watermark().max(metadata.reported());
+        let high_watermark = high_watermark.unwrap_or_default();
+
+        // Under constant writes the metadata may never reach the newest high watermark, so reaching
+        // an earlier one counts too.
+        if metadata.published().end >= high_watermark {
             self.freshness.complete_at = now.instant;
         } else if metadata.published().end >= awaited {
             self.freshness.complete_at = learned_at;
         } else {
             return;
         }
-        self.freshness.awaited = (known, now.instant);
+        self.freshness.awaited = (high_watermark, now.instant);
     }
 
-    /// This node leads, or the leader has sent a valid response.
+    /// Records a contact with the leader: this node leads, or the leader has sent a valid response.
+    /// The first contact in a new epoch ends an election.
     pub(in crate::node) fn leader_seen(&mut self, raft: &Raft, counters: &mut Counters, now: Now) {
-        let (Some(leader), epoch) = (raft.leader(), raft.epoch()) else {
+        let Some(leader) = raft.leader() else {
             return;
         };
+        let epoch = raft.epoch();
+
         match &mut self.leader_contact {
-            Some(contact) if contact.epoch == epoch => return contact.last = now.instant,
+            Some(contact) if contact.epoch == epoch => {
+                contact.last_at = now.instant;
+                return;
+            }
             Some(contact) => {
-                let duration_ms = now.instant.since(contact.last);
+                let duration_ms = now.instant.since(contact.last_at);
                 counters.election_ms.add(duration_ms);
                 self.last_election = Some(Election {
                     epoch,
@@ -143,11 +174,12 @@ impl Vitals {
             }
             None => {}
         }
+
         counters.new_leaders += 1;
         self.leader_contact = Some(LeaderContact {
             epoch,
-            since: now.instant,
-            last: now.instant,
+            first_at: now.instant,
+            last_at: now.instant,
         });
     }
 }
