@@ -8,9 +8,10 @@ use crate::facts::phase::NodePhase;
 use crate::facts::subject::Subject;
 use crate::facts::timeline::BrokerEvent;
 
-/// For so long after a clean restart, a broker may catch up without that counting as a failure.
+/// For this long after a clean restart, a broker may catch up without that counting as a failure.
 const CATCH_UP_MS: u64 = 120_000;
 
+/// Where one broker is in its life cycle, and whether an operator has intended that.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BrokerContext {
     /// A broker that was only fenced for a while also passes through [`NodePhase::Starting`].
@@ -25,10 +26,10 @@ impl BrokerContext {
         let id = broker.id.0;
         let last_event = subject.timeline.broker_state(id);
         let unchanged_ms = last_event.map(|(time, _)| age_ms(time, subject.as_of));
-        let is_newer_than = |limit_ms| unchanged_ms.is_some_and(|ms| ms < limit_ms);
+        let has_changed_within = |limit_ms| unchanged_ms.is_some_and(|ms| ms < limit_ms);
 
         let phase = match BrokerPhase::of(Some(broker)) {
-            BrokerPhase::Active if is_newer_than(WARM_UP_MS) => NodePhase::Starting,
+            BrokerPhase::Active if has_changed_within(WARM_UP_MS) => NodePhase::Starting,
             BrokerPhase::Active => NodePhase::Running,
             BrokerPhase::ShuttingDown => NodePhase::Stopping,
             _ if subject.is_starting(id) && !subject.is_start_overdue(id) => NodePhase::Starting,
@@ -38,7 +39,7 @@ impl BrokerContext {
         let is_clean_start = last_start(subject, id) == Some(StartKind::Clean);
         let is_planned = match phase {
             NodePhase::Starting => is_clean_start,
-            NodePhase::Running => is_clean_start && is_newer_than(CATCH_UP_MS),
+            NodePhase::Running => is_clean_start && has_changed_within(CATCH_UP_MS),
             NodePhase::Stopping => true,
             NodePhase::Down => matches!(last_event, Some((_, BrokerEvent::ShutDown))),
         };
@@ -47,17 +48,20 @@ impl BrokerContext {
     }
 }
 
+/// What preceded the start of a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum StartKind {
     /// The broker's first start, or one after a controlled shutdown.
     Clean,
+    /// The broker's previous process ended without a controlled shutdown.
     AfterFailure,
 }
 
-/// What preceded the registration of a broker. `None` if the broker has been fenced since.
+/// Classifies the broker's last start by the event before its registration. Returns `None` if the
+/// broker has been fenced since.
 fn last_start(subject: &Subject<'_>, id: i32) -> Option<StartKind> {
-    let past = subject.timeline.broker(id)?;
-    let newest_first = past.events.iter().rev().map(|(_, event)| *event);
+    let history = subject.timeline.broker(id)?;
+    let newest_first = history.events.iter().rev().map(|(_, event)| *event);
     let mut events = newest_first.filter(|event| *event != BrokerEvent::LostDirectory);
 
     let registration = match events.next()? {

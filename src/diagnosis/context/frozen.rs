@@ -22,10 +22,11 @@ const QUORUM_FIRST: &str = "Restore the quorum first: without an active controll
 /// The brokers that the metadata still lists as active, each with the failure at its port.
 pub(crate) type LostBrokers = BTreeMap<i32, FailedCall>;
 
+/// Finds the unfenced brokers whose port does not respond.
 pub(super) fn lost_brokers(subject: &Subject<'_>) -> LostBrokers {
     let registered = subject.image().brokers().values();
     let unfenced = registered.filter(|broker| !broker.fenced);
-    let measured = Vec::from_iter(unfenced.filter_map(|broker| {
+    let measured_brokers = Vec::from_iter(unfenced.filter_map(|broker| {
         let id = broker.id.0;
         Some((id, subject.facts.brokers.get(&id)?))
     }));
@@ -34,17 +35,21 @@ pub(super) fn lost_brokers(subject: &Subject<'_>) -> LostBrokers {
     let has_responded = |broker: &BrokerFacts| {
         broker.entrance.value().is_some() || broker.settings.value().is_some()
     };
-    if !measured.iter().any(|(_, broker)| has_responded(broker)) {
+    if !measured_brokers
+        .iter()
+        .any(|(_, broker)| has_responded(broker))
+    {
         return BTreeMap::new();
     }
 
-    let lost = measured.into_iter();
-    lost.filter_map(|(id, broker)| Some((id, dead_port(broker)?.clone())))
+    measured_brokers
+        .into_iter()
+        .filter_map(|(id, broker)| Some((id, port_failure(broker)?.clone())))
         .collect()
 }
 
-/// The latest query that no process at the broker's port has answered.
-fn dead_port(broker: &BrokerFacts) -> Option<&FailedCall> {
+/// The latest query that got no response from any process at the broker's port.
+fn port_failure(broker: &BrokerFacts) -> Option<&FailedCall> {
     // A new connection outweighs the periodic queries, whose failures can be older.
     if broker.entrance.value().is_some() {
         return None;
@@ -61,17 +66,23 @@ fn dead_port(broker: &BrokerFacts) -> Option<&FailedCall> {
     })
 }
 
-/// One finding for each lost broker that concerns the question. [`defer_advice`] puts the quorum
-/// before its advice.
-pub(crate) fn findings(subject: &Subject<'_>, lost: &LostBrokers) -> Vec<Finding> {
-    lost.iter()
+/// Returns one finding for each lost broker in the requested scope. [`defer_advice`] later makes
+/// its advice start with the repair of the quorum.
+pub(crate) fn findings(subject: &Subject<'_>, lost_brokers: &LostBrokers) -> Vec<Finding> {
+    lost_brokers
+        .iter()
         .filter(|(id, _)| subject.concerns(&[**id]))
-        .map(|(id, call)| lost_broker(subject, lost, *id, call))
+        .map(|(id, call)| lost_broker(subject, lost_brokers, *id, call))
         .collect()
 }
 
-fn lost_broker(subject: &Subject<'_>, lost: &LostBrokers, id: i32, call: &FailedCall) -> Finding {
-    let (observed, next_step) = match call.symptom {
+fn lost_broker(
+    subject: &Subject<'_>,
+    lost_brokers: &LostBrokers,
+    id: i32,
+    call: &FailedCall,
+) -> Finding {
+    let (observation, next_step) = match call.symptom {
         Some(PortSymptom::Refuses) => ("refuses connections", "Then start the broker."),
         Some(PortSymptom::Silent) => (
             "accepts connections, but does not respond",
@@ -83,11 +94,11 @@ fn lost_broker(subject: &Subject<'_>, lost: &LostBrokers, id: i32, call: &Failed
         ),
     };
     let text = format!(
-        "Broker {id} at {} {observed}, and no controller can fence it.",
+        "Broker {id} at {} {observation}, and no controller can fence it.",
         call.address
     );
 
-    let effects = effects(subject, lost, id);
+    let effects = effects(subject, lost_brokers, id);
     let severities = effects.iter().map(|effect| Severity::of(effect.condition));
     let severity = severities.fold(Severity::Degraded, Severity::min);
     let topics = BTreeSet::from_iter(effects.iter().flat_map(|effect| effect.partitions.topics()));
@@ -100,28 +111,29 @@ fn lost_broker(subject: &Subject<'_>, lost: &LostBrokers, id: i32, call: &Failed
     }
 }
 
-/// A leader needs the controller to drop a dead follower from the ISR. Until then, it waits for
-/// that follower.
-fn effects(subject: &Subject<'_>, lost: &LostBrokers, id: i32) -> Vec<Effect> {
+/// Lists the partitions that fail because of the lost broker `id`: those that it leads, and those
+/// with it in the ISR. A leader needs the controller to drop a dead follower from the ISR. Until
+/// then, it waits for that follower.
+fn effects(subject: &Subject<'_>, lost_brokers: &LostBrokers, id: i32) -> Vec<Effect> {
     let mut without_leader = Listed::default();
     let mut blocked = Listed::default();
-    for found in subject.image().partitions_possibly_on(&[id]) {
-        if matches!(subject.scope, Scope::Topic(name) if name != found.topic.name()) {
+    for partition in subject.image().partitions_possibly_on(&[id]) {
+        if matches!(subject.scope, Scope::Topic(name) if name != partition.topic.name()) {
             continue;
         }
 
-        let leader = found.state.leader();
-        let has_working_leader = leader >= 0 && !lost.contains_key(&leader);
+        let leader = partition.state.leader();
+        let has_working_leader = leader >= 0 && !lost_brokers.contains_key(&leader);
         if leader == id {
-            without_leader.add(subject.listed_max(), found);
-        } else if has_working_leader && found.state.isr().contains(&id) {
-            blocked.add(subject.listed_max(), found);
+            without_leader.add(subject.listed_max(), partition);
+        } else if has_working_leader && partition.state.isr().contains(&id) {
+            blocked.add(subject.listed_max(), partition);
         }
     }
 
     let have = form(without_leader.count, "has", "have");
     let take = form(blocked.count, "takes", "take");
-    let all = [
+    let candidates = [
         (
             Condition::Offline,
             without_leader,
@@ -134,9 +146,11 @@ fn effects(subject: &Subject<'_>, lost: &LostBrokers, id: i32) -> Vec<Effect> {
         ),
     ];
 
-    let affected = all.into_iter().filter(|(_, listed, _)| listed.count > 0);
-    Vec::from_iter(affected.map(|(condition, partitions, what)| {
-        let count_text = format!("{} {what}", count(partitions.count, "partition"));
+    let affected = candidates
+        .into_iter()
+        .filter(|(_, listed, _)| listed.count > 0);
+    Vec::from_iter(affected.map(|(condition, partitions, predicate)| {
+        let count_text = format!("{} {predicate}", count(partitions.count, "partition"));
         let effect = Effect {
             condition,
             text: format!("{count_text}: {}.", partitions.examples()),
@@ -176,7 +190,8 @@ pub(super) fn defer_advice(finding: &mut Finding) {
     }
 }
 
-/// The same for the remedies of one partition.
+/// Does for the explanation of one partition what [`defer_advice`] does for a finding: it tells the
+/// operator to restore the quorum first, and drops the remedies that only wait.
 pub(crate) fn defer_remedies(explanation: &mut Explanation) {
     explanation.text += &format!(" {QUORUM_FIRST}");
     explanation

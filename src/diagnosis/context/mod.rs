@@ -11,8 +11,8 @@
 //! | the quorum has no leader | `frozen.rs` | ports show which brokers are down; no advice waits |
 //! | a reassignment loads a broker | `reassignments.rs` | the finding names the reassignment |
 //!
-//! "Starting" and "handing over" have time limits. Both leave a finding about the quorum in place,
-//! in other words, so that `can-stop` stays as strict as without them.
+//! "Starting" and "handing over" have time limits. Both only reword a finding about the quorum and
+//! do not remove it, so that `can-stop` stays as strict as without them.
 
 mod brokers;
 pub(crate) mod frozen;
@@ -34,22 +34,24 @@ use crate::finding::Finding;
 /// What is going on in a cluster at the time of one verdict.
 pub(crate) struct Context {
     pub(crate) quorum: QuorumPhase,
+    /// Whether this node has had its present leader for only a few seconds.
     has_new_leader: bool,
+    /// The phase of each controller, by node id.
     controllers: BTreeMap<i32, NodePhase>,
     /// The starting controllers that have not responded yet.
     awaited_controllers: BTreeSet<i32>,
     brokers: BTreeMap<i32, BrokerContext>,
-    /// Empty unless the quorum has no leader.
+    /// The unfenced brokers whose port does not respond. Empty unless the quorum has no leader.
     pub(crate) lost_brokers: frozen::LostBrokers,
 }
 
 impl Context {
     pub(crate) fn of(subject: &Subject<'_>) -> Self {
         let facts = subject.facts;
-        let answers = facts.controllers();
-        let quorum = QuorumPhase::of_cluster(facts, &answers);
+        let quorum_answers = facts.controllers();
+        let quorum = QuorumPhase::of_cluster(facts, &quorum_answers);
 
-        let members = answers.members.iter();
+        let members = quorum_answers.members.iter();
         let controllers = members.clone().map(|member| (member.id.0, member.phase));
         let awaited =
             members.filter(|member| member.phase == NodePhase::Starting && member.view.is_none());
@@ -72,36 +74,44 @@ impl Context {
         }
     }
 
-    /// The facts without those that prove nothing in this context.
+    /// Returns the facts without those that prove nothing during the present operation, such as the
+    /// slowness of a broker that has just started.
     pub(crate) fn valid_evidence<'a>(&self, facts: &'a ClusterFacts) -> Cow<'a, ClusterFacts> {
-        let mut valid = Cow::Borrowed(facts);
-        for (id, measured) in &facts.brokers {
+        let mut valid_facts = Cow::Borrowed(facts);
+        for (id, broker_facts) in &facts.brokers {
             // A JVM is slow after its start.
             let phase = self.brokers.get(id).map(|broker| broker.phase);
-            if phase == Some(NodePhase::Starting) && measured.is_slow() {
-                let broker = valid.to_mut().brokers.entry(*id).or_default();
+            if phase == Some(NodePhase::Starting) && broker_facts.is_slow() {
+                let broker = valid_facts.to_mut().brokers.entry(*id).or_default();
                 broker.forget_slowness();
             }
 
             // The failed connection is the evidence that the broker is down, and so says nothing
             // about the config of its listener.
             if self.lost_brokers.contains_key(id) {
-                valid.to_mut().brokers.entry(*id).or_default().entrance = Fact::default();
+                valid_facts
+                    .to_mut()
+                    .brokers
+                    .entry(*id)
+                    .or_default()
+                    .entrance = Fact::default();
             }
 
             // No broker can reach an active controller that does not exist.
-            if self.quorum == QuorumPhase::Leaderless && measured.cut_off.is_some() {
-                valid.to_mut().brokers.entry(*id).or_default().cut_off = None;
+            if self.quorum == QuorumPhase::Leaderless && broker_facts.cut_off.is_some() {
+                valid_facts.to_mut().brokers.entry(*id).or_default().cut_off = None;
             }
         }
-        valid
+        valid_facts
     }
 
-    /// Fits the advice of all checks to the operation.
+    /// Adapts the advice of all findings to a quorum without a leader, or to a running
+    /// reassignment.
     pub(crate) fn adapt_advice(&self, subject: &Subject<'_>, findings: &mut [Finding]) {
         if self.quorum == QuorumPhase::Leaderless {
             findings.iter_mut().for_each(frozen::defer_advice);
         } else {
+            // The lag of a broker that has just started needs no reassignment to explain it.
             let mut unexplained = Vec::from_iter(findings);
             unexplained.retain(|finding| !self.is_catch_up(finding));
             reassignments::add_cause(subject, &mut unexplained);
@@ -117,7 +127,8 @@ impl Context {
         finding.check == Check::ReplicaLagging && phase == Some(NodePhase::Starting)
     }
 
-    /// A Java controller fetches for seconds before it answers its first request.
+    /// Whether this controller is starting and has not responded yet. A Java controller fetches for
+    /// seconds before it responds to its first request.
     pub(crate) fn awaits_first_response(&self, controller: i32) -> bool {
         self.awaited_controllers.contains(&controller)
     }
@@ -128,9 +139,9 @@ impl Context {
         if let [id] = finding.brokers[..] {
             // Once the broker runs, its restart explains only that it still catches up.
             return self.brokers.get(&id).is_some_and(|broker| {
-                let can_be_result =
+                let can_result_from_restart =
                     broker.phase != NodePhase::Running || finding.check.has(Trait::Symptom);
-                broker.is_planned && can_be_result
+                broker.is_planned && can_result_from_restart
             });
         }
 

@@ -12,49 +12,56 @@ use crate::health;
 /// The time from the last commit of one leader to the first commit of the next. An observer is not
 /// told of a resignation, and needs a fetch timeout of 2 s to look for the new leader.
 pub const HANDOVER_MS: u64 = 4_000;
-/// The first voter of a new cluster waits so long for the others to start.
+/// How long the first voter of a new cluster may wait for the other voters to start.
 const FIRST_START_MS: u64 = 60_000;
-/// For so long after an election, the voters' views of each other can differ.
+/// For this long after an election, the voters' views of each other can differ.
 const NEW_LEADER_MS: u64 = 10_000;
 
+/// Whether the quorum has a leader and, if it has none, whether that is expected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QuorumPhase {
+    /// The quorum has a leader.
     Led,
     /// The voters have empty logs, and wait for the first election of a new cluster.
     Forming,
     /// This node had a leader a moment ago, or has just started. The protocol does not tell all
     /// nodes why a leader has gone, so the election after a crash counts as a handover too.
     HandingOver,
-    /// Nothing changes the metadata: no broker is fenced, and no partition gets a new leader.
+    /// The quorum has no leader, so nothing changes the metadata: no broker is fenced, and no
+    /// partition gets a new leader.
     Leaderless,
     /// The source shows neither a leader nor that there is none.
     Unknown,
 }
 
 impl QuorumPhase {
-    /// `own` is the status of the node that has the answers; a command has none.
-    pub(crate) fn of(quorum: &Quorum<'_>, own: Option<&Status>) -> Self {
-        if quorum.leader().is_some() || own.is_some_and(|status| status.leader.is_some()) {
+    /// Derives the phase from the controllers' responses. `local_status` is the status of the
+    /// running node that has collected them; a command has none.
+    pub(crate) fn of(quorum: &Quorum<'_>, local_status: Option<&Status>) -> Self {
+        if quorum.leader().is_some() || local_status.is_some_and(|status| status.leader.is_some()) {
             return Self::Led;
         }
-        if !shows_missing_leader(quorum, own) {
+        if !shows_missing_leader(quorum, local_status) {
             return Self::Unknown;
         }
 
         if is_forming(quorum) {
             Self::Forming
-        } else if own.is_some_and(|status| is_between_leaders(status) && !lacks_majority(status)) {
+        } else if local_status
+            .is_some_and(|status| is_between_leaders(status) && !lacks_majority(status))
+        {
             Self::HandingOver
         } else {
             Self::Leaderless
         }
     }
 
-    /// Also knows what a broker has told of the quorum.
+    /// Like [`Self::of`], but a broker that gets no response from an active controller also counts
+    /// as evidence that there is no leader.
     pub(super) fn of_cluster(facts: &ClusterFacts, quorum: &Quorum<'_>) -> Self {
-        let own = facts.node.as_ref().map(|node| &*node.status);
+        let local_status = facts.node.as_ref().map(|node| &*node.status);
         let broker_view = facts.source.broker_view();
-        match Self::of(quorum, own) {
+        match Self::of(quorum, local_status) {
             Self::Unknown if broker_view.is_some_and(|view| view.is_isolated()) => Self::Leaderless,
             phase => phase,
         }
@@ -65,10 +72,10 @@ impl QuorumPhase {
     }
 }
 
-/// Whether a leader would have shown in the answers, if there were one.
-fn shows_missing_leader(quorum: &Quorum<'_>, own: Option<&Status>) -> bool {
+/// Whether the quorum's leader would appear in the collected responses, if there were one.
+fn shows_missing_leader(quorum: &Quorum<'_>, local_status: Option<&Status>) -> bool {
     // A node knows from its fetches whether it has a leader, unless its disk hangs.
-    if let Some(status) = own {
+    if let Some(status) = local_status {
         return status.source.is_none() && status.disk_overdue_ms.is_none();
     }
 
@@ -76,19 +83,22 @@ fn shows_missing_leader(quorum: &Quorum<'_>, own: Option<&Status>) -> bool {
         return false;
     };
     // Behind a port-forward, the leader may only be out of this command's reach.
-    let denies_a_leader = newest.hint.is_some() && newest.leader().is_none();
-    !newest.denied.contains(&"DESCRIBE") && (!quorum.is_outside || denies_a_leader)
+    let reports_no_leader = newest.hint.is_some() && newest.leader().is_none();
+    !newest.denied.contains(&"DESCRIBE") && (!quorum.is_outside || reports_no_leader)
 }
 
 /// Whether each kraftd voter that responds has just started with an empty log. A Java follower does
 /// not report its log.
 fn is_forming(quorum: &Quorum<'_>) -> bool {
-    let is_new = |own: &LocalStatus| {
-        let has_just_started = own.report.uptime_ms.is_some_and(|ms| ms < FIRST_START_MS);
-        has_just_started && own.log_end == 0 && !own.is_recovering
+    let is_new_voter = |status: &LocalStatus| {
+        let has_just_started = status
+            .report
+            .uptime_ms
+            .is_some_and(|uptime_ms| uptime_ms < FIRST_START_MS);
+        has_just_started && status.log_end == 0 && !status.is_recovering
     };
     let mut views = quorum.own_views().peekable();
-    views.peek().is_some() && views.all(is_new)
+    views.peek().is_some() && views.all(is_new_voter)
 }
 
 /// Whether this node waits for the first commit of a leader, and has not waited for too long. The
@@ -121,8 +131,8 @@ pub(super) fn has_new_leader(facts: &ClusterFacts, now: Timestamp) -> bool {
 }
 
 impl Quorum<'_> {
-    /// Whether a command should look again: there is no leader, but enough voters respond to elect
-    /// one. A Java follower in a dynamic quorum does not list the voters.
+    /// Whether a command should query the controllers again: there is no leader, but enough voters
+    /// respond to elect one. A Java follower in a dynamic quorum does not list the voters.
     pub fn may_be_electing(&self) -> bool {
         let needed = majority(self.voters.len().max(2));
         QuorumPhase::of(self, None) == QuorumPhase::Leaderless && self.views.len() >= needed

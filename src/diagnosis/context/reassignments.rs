@@ -19,8 +19,9 @@ use crate::remedies::{Action, Remedy};
 /// Over a saturated link, one fetch can take many seconds. A new replica that has not grown for
 /// this time receives nothing, and so loads no broker.
 const IDLE_MS: i64 = 60_000;
-/// kraftd does not know the capacity of a link, so it starts with a rate that any link can carry.
-const LOW_RATE: u64 = 100_000;
+/// The suggested throttle in bytes/s. kraftd does not know the capacity of a link, so it starts
+/// with a rate that any link can carry.
+const INITIAL_THROTTLE_RATE: u64 = 100_000;
 const FOLLOWER_RATE: &str = THROTTLE_RATES[1];
 const FOLLOWER_REPLICAS: &str = THROTTLED[1];
 
@@ -28,16 +29,17 @@ const FOLLOWER_REPLICAS: &str = THROTTLED[1];
 #[derive(Default)]
 struct ReassignmentLoad {
     partitions: Listed,
+    /// Whether the broker is the leader from which at least one of the partitions is copied.
     is_source: bool,
 }
 
 /// The brokers that receive a copy of this partition from its leader.
-fn targets<'a>(
+fn copy_targets<'a>(
     image: &'a Image,
     facts: &'a ClusterFacts,
-    found: FoundPartition<'a>,
+    reassigning: FoundPartition<'a>,
 ) -> impl Iterator<Item = i32> {
-    let partition = found.state;
+    let partition = reassigning.state;
     partition.adding().iter().copied().filter(move |id| {
         let progress = facts.progress(image, *id, true);
         partition.leader() >= 0
@@ -51,126 +53,162 @@ impl ClusterFacts {
     /// Whether the diagnosis calls a leader unreachable while a reassignment copies from it. Its
     /// followers would stall in the same way if the copy only saturated its link.
     pub fn may_be_saturated(&self, image: &Image, diagnosis: &Diagnosis) -> bool {
-        let is_copied = |found: FoundPartition<'_>| {
-            found.state.leader() == diagnosis.broker.0
-                && targets(image, self, found).next().is_some()
+        let is_copied = |partition: FoundPartition<'_>| {
+            partition.state.leader() == diagnosis.broker.0
+                && copy_targets(image, self, partition).next().is_some()
         };
         diagnosis.illness == Illness::Unreachable && image.partitions_not_whole().any(is_copied)
     }
 }
 
-/// By broker.
-fn loads(subject: &Subject<'_>) -> BTreeMap<i32, ReassignmentLoad> {
+/// The load that the running reassignments put on each broker, by broker id.
+fn loads_by_broker(subject: &Subject<'_>) -> BTreeMap<i32, ReassignmentLoad> {
     let mut loads = BTreeMap::<i32, ReassignmentLoad>::new();
-    for found in subject.image().partitions_not_whole() {
+    for partition in subject.image().partitions_not_whole() {
         let mut is_copied = false;
-        for target in targets(subject.image(), subject.facts, found) {
+        for target in copy_targets(subject.image(), subject.facts, partition) {
             let load = loads.entry(target).or_default();
-            load.partitions.add(subject.listed_max(), found);
+            load.partitions.add(subject.listed_max(), partition);
             is_copied = true;
         }
 
         if is_copied {
-            let load = loads.entry(found.state.leader()).or_default();
-            load.partitions.add(subject.listed_max(), found);
+            let load = loads.entry(partition.state.leader()).or_default();
+            load.partitions.add(subject.listed_max(), partition);
             load.is_source = true;
         }
     }
     loads
 }
 
-/// Names the reassignment in each finding that its load can cause.
+/// Names the reassignment in each finding that its load can cause. All other findings are dropped
+/// from `findings`, which only borrows them.
 pub(super) fn add_cause(subject: &Subject<'_>, findings: &mut Vec<&mut Finding>) {
     let diagnoses = subject.quorum().diagnoses();
-    let diagnosis_of = |finding: &Finding| {
-        let is_of_diagnosis = finding.check == Check::BrokerSick;
-        is_of_diagnosis.then(|| diagnoses.get(finding.brokers.first()?))?
-    };
+    findings.retain(|finding| can_result_from_load(finding, &diagnoses));
 
-    // No load keeps a broker from applying metadata.
-    findings.retain(|finding| {
-        let illness = diagnosis_of(finding).map(|diagnosis| diagnosis.illness);
-        finding.check.has(Trait::Overload)
-            && !matches!(illness, Some(Illness::Hung | Illness::Outdated))
-    });
-
-    // The search reads each partition that is not whole.
+    // Computing the loads reads every unhealthy or reassigning partition, so avoid it if possible.
     let loads = if findings.is_empty() || subject.counts.of(Condition::Reassigning) == 0 {
         BTreeMap::new()
     } else {
-        loads(subject)
+        loads_by_broker(subject)
     };
+
     for finding in findings {
-        let diagnosis = diagnosis_of(finding);
-        if let Some(diagnosis) = diagnosis
-            && add_throttle(subject, finding, diagnosis)
-        {
-            continue;
+        if let Some(diagnosis) = diagnosis_behind(finding, &diagnoses) {
+            add_cause_to_sick_broker(subject, finding, diagnosis, &loads);
+        } else if let Some((id, load)) = likeliest_load(subject, finding, None, &loads) {
+            add_load(subject, finding, id, load);
         }
-
-        let involved = involved_brokers(subject, finding, diagnosis);
-        let loaded = involved.iter().filter_map(|id| loads.get_key_value(id));
-        // The load of a leader delays all its followers, so it explains most.
-        let Some((id, load)) = loaded.min_by_key(|(_, load)| !load.is_source) else {
-            continue;
-        };
-
-        match diagnosis {
-            Some(diagnosis) if diagnosis.illness != Illness::Unreachable => {
-                restate_stalled_follower(finding, diagnosis);
-            }
-            Some(diagnosis) if *id == diagnosis.broker.0 && load.is_source => {
-                restate_unreachable(finding, diagnosis);
-            }
-            // A load elsewhere does not keep all followers from this one leader.
-            Some(_) => continue,
-            None => {}
-        }
-        add_load(subject, finding, *id, load);
     }
 }
 
-/// Kafka also throttles a new replica that has joined the ISR, whenever it lacks a message. Returns
-/// whether that can explain the stall of this follower; a lower rate would then make it worse.
-fn add_throttle(subject: &Subject<'_>, finding: &mut Finding, diagnosis: &Diagnosis) -> bool {
-    let image = subject.image();
-    let id = diagnosis.broker.0;
+/// The diagnosis that a `broker-sick` finding reports. Other findings have none.
+fn diagnosis_behind<'a>(
+    finding: &Finding,
+    diagnoses: &'a BTreeMap<i32, Diagnosis>,
+) -> Option<&'a Diagnosis> {
+    if finding.check != Check::BrokerSick {
+        return None;
+    }
+    diagnoses.get(finding.brokers.first()?)
+}
+
+fn can_result_from_load(finding: &Finding, diagnoses: &BTreeMap<i32, Diagnosis>) -> bool {
+    // A hung or outdated broker applies no metadata, which no replication load explains.
+    let illness = diagnosis_behind(finding, diagnoses).map(|diagnosis| diagnosis.illness);
+    let applies_no_metadata = matches!(illness, Some(Illness::Hung | Illness::Outdated));
+    finding.check.has(Trait::Overload) && !applies_no_metadata
+}
+
+/// Rewrites the finding of a sick broker if a replication throttle or the load of a reassignment
+/// can explain its diagnosis.
+fn add_cause_to_sick_broker(
+    subject: &Subject<'_>,
+    finding: &mut Finding,
+    diagnosis: &Diagnosis,
+    loads: &BTreeMap<i32, ReassignmentLoad>,
+) {
+    let is_unreachable_leader = diagnosis.illness == Illness::Unreachable;
+
+    // A throttle comes first: the advice for a load is a low rate, which would make the stall of a
+    // throttled follower worse.
+    if !is_unreachable_leader
+        && let Some(rate) = throttle_on_in_sync_follower(subject.image(), diagnosis.broker.0)
+    {
+        restate_stalled_follower(finding, diagnosis);
+        add_throttle(finding, rate);
+        return;
+    }
+
+    let Some((loaded_broker, load)) = likeliest_load(subject, finding, Some(diagnosis), loads)
+    else {
+        return;
+    };
+
+    if is_unreachable_leader {
+        // Only a copy from this leader can stall all of its followers. A load elsewhere cannot.
+        let is_copied_from_leader = loaded_broker == diagnosis.broker.0 && load.is_source;
+        if !is_copied_from_leader {
+            return;
+        }
+        restate_unreachable(finding, diagnosis);
+    } else {
+        restate_stalled_follower(finding, diagnosis);
+    }
+    add_load(subject, finding, loaded_broker, load);
+}
+
+/// Among the brokers involved in a finding, the one whose load explains it best, with that load.
+fn likeliest_load<'a>(
+    subject: &Subject<'_>,
+    finding: &Finding,
+    diagnosis: Option<&Diagnosis>,
+    loads: &'a BTreeMap<i32, ReassignmentLoad>,
+) -> Option<(i32, &'a ReassignmentLoad)> {
+    let involved = involved_brokers(subject, finding, diagnosis);
+    let loaded = involved.iter().filter_map(|id| Some((*id, loads.get(id)?)));
+
+    // The load of a leader delays all its followers, so a source is preferred to a target.
+    loaded.min_by_key(|(_, load)| !load.is_source)
+}
+
+/// The follower throttle of broker `id` in bytes/s, if it applies to a replica that is in the ISR.
+/// Kafka also throttles a new replica that has joined the ISR, whenever it lacks a message.
+fn throttle_on_in_sync_follower(image: &Image, id: i32) -> Option<u64> {
     let rate = image
         .configs_of(configs::BROKER)
         .find_map(|(name, config)| {
+            // The cluster-wide default has an empty name.
             let applies = name.is_empty() || name.parse() == Ok(id);
             let rate = config.get(FOLLOWER_RATE)?.trim().parse::<u64>().ok();
             if applies { rate } else { None }
-        });
-    let Some(rate) = rate else {
-        return false;
-    };
+        })?;
 
-    let is_throttled_in_sync = |(topic, config): (&str, &ConfigMap)| {
-        let replicas = config.get(FOLLOWER_REPLICAS).unwrap_or_default();
-        if replicas.is_empty() {
+    let throttles_in_sync_replica = |(topic, config): (&str, &ConfigMap)| {
+        let throttled_replicas = config.get(FOLLOWER_REPLICAS).unwrap_or_default();
+        if throttled_replicas.is_empty() {
             return false;
         }
 
         let topic = image.topic_by_name(topic);
-        topic
-            .into_iter()
-            .flat_map(TopicRef::partitions)
-            .any(|(index, partition)| {
-                let entry = format!("{index}:{id}");
-                let mut entries = replicas.split(',').map(str::trim);
-                partition.leader() != id
-                    && partition.isr().contains(&id)
-                    && entries.any(|listed| listed == "*" || listed == entry)
-            })
+        let mut partitions = topic.into_iter().flat_map(TopicRef::partitions);
+        partitions.any(|(index, partition)| {
+            let replica = format!("{index}:{id}");
+            let mut entries = throttled_replicas.split(',').map(str::trim);
+            partition.leader() != id
+                && partition.isr().contains(&id)
+                && entries.any(|entry| entry == "*" || entry == replica)
+        })
     };
-    if diagnosis.illness == Illness::Unreachable
-        || !image.configs_of(configs::TOPIC).any(is_throttled_in_sync)
-    {
-        return false;
-    }
+    image
+        .configs_of(configs::TOPIC)
+        .any(throttles_in_sync_replica)
+        .then_some(rate)
+}
 
-    restate_stalled_follower(finding, diagnosis);
+/// Names a replication throttle of `rate` bytes/s as the cause, and advises to raise it.
+fn add_throttle(finding: &mut Finding, rate: u64) {
     finding.text += &format!(
         " A replication throttle of {} bytes/s applies to it, which also holds back a replica \
          that has just joined the ISR.",
@@ -181,7 +219,6 @@ fn add_throttle(subject: &Subject<'_>, finding: &mut Finding, diagnosis: &Diagno
          reassignment has ended. If the problem remains: {}",
         finding.advice
     );
-    true
 }
 
 /// The brokers of a finding, and the leaders from which they replicate.
@@ -193,13 +230,17 @@ fn involved_brokers(
     let peers = diagnosis.iter().flat_map(|diagnosis| &diagnosis.peers);
     let effects = finding.effects.iter();
     let partitions = effects.flat_map(|effect| subject.partitions(&effect.partitions));
-    let leaders = BTreeSet::from_iter(partitions.map(|found| found.state.leader()));
+    let leaders = BTreeSet::from_iter(partitions.map(|partition| partition.state.leader()));
 
-    let own = finding.brokers.iter().copied();
-    own.chain(peers.map(|id| id.0)).chain(leaders).collect()
+    let named_brokers = finding.brokers.iter().copied();
+    named_brokers
+        .chain(peers.map(|id| id.0))
+        .chain(leaders)
+        .collect()
 }
 
-/// Keeps only what was observed. A stop of the leader would move the load to the next one.
+/// Reduces the finding of an unreachable leader to what was observed, and drops the advice to stop
+/// it. A stop of the leader would only move the load to the next leader.
 fn restate_unreachable(finding: &mut Finding, diagnosis: &Diagnosis) {
     let id = diagnosis.broker;
     let followers = diagnosis.peers.len();
@@ -214,7 +255,8 @@ fn restate_unreachable(finding: &mut Finding, diagnosis: &Diagnosis) {
     finding.remedies = vec![Action::Inspect(id.0).into()];
 }
 
-/// The follower may receive the copy all the time, so it does not "replicate nothing".
+/// Rewords the finding of a stalled follower. Its usual text says that the broker replicates
+/// nothing, but the broker may be receiving the reassignment's copy all the time.
 fn restate_stalled_follower(finding: &mut Finding, diagnosis: &Diagnosis) {
     let leaders = diagnosis.peers.len();
     if leaders > 0 {
@@ -227,6 +269,8 @@ fn restate_stalled_follower(finding: &mut Finding, diagnosis: &Diagnosis) {
     }
 }
 
+/// Names the reassignment that loads broker `id` as a possible cause, and puts the commands that
+/// throttle or cancel it before the finding's other remedies.
 fn add_load(subject: &Subject<'_>, finding: &mut Finding, id: i32, load: &ReassignmentLoad) {
     let direction = if load.is_source { "from" } else { "to" };
     finding.text += &format!(
@@ -236,34 +280,39 @@ fn add_load(subject: &Subject<'_>, finding: &mut Finding, id: i32, load: &Reassi
     );
     finding.ends_with_since = false;
 
-    let mut throttled = Vec::new();
-    let mut cancelled = Vec::new();
-    for found in subject.partitions(&load.partitions) {
-        let name = PartitionName::of(found.topic, found.index);
-        let partition = found.state;
+    let mut to_throttle = Vec::new();
+    let mut to_cancel = Vec::new();
+    for FoundPartition {
+        topic,
+        index,
+        state: partition,
+    } in subject.partitions(&load.partitions)
+    {
+        let name = PartitionName::of(topic, index);
 
-        let mut target = partition.replicas().to_vec();
-        target.retain(|id| !partition.removing().contains(id));
-        throttled.push((name.clone(), target));
+        let mut target_replicas = partition.replicas().to_vec();
+        target_replicas.retain(|id| !partition.removing().contains(id));
+        to_throttle.push((name.clone(), target_replicas));
 
         // A cancellation deletes the new replicas, so an original one must have all messages.
         let mut in_sync = partition.isr().iter();
         if in_sync.any(|id| !partition.adding().contains(id)) {
-            cancelled.push((name, partition.replicas().to_vec()));
+            to_cancel.push((name, partition.replicas().to_vec()));
         }
     }
 
     let mut advice = format!(
         "The first two commands throttle the reassignment to {} bytes/s; then raise --throttle \
          step by step.",
-        number(LOW_RATE)
+        number(INITIAL_THROTTLE_RATE)
     );
     let mut remedies = vec![Remedy::from(Action::ThrottleReassignments(
-        throttled, LOW_RATE,
+        to_throttle,
+        INITIAL_THROTTLE_RATE,
     ))];
-    if !cancelled.is_empty() {
+    if !to_cancel.is_empty() {
         advice += " To cancel it instead, run the other commands.";
-        remedies.push(Action::CancelReassignments(cancelled).into());
+        remedies.push(Action::CancelReassignments(to_cancel).into());
     }
     if load.partitions.is_cut() {
         advice += " `kraftd status --all` prints the commands for all partitions.";
