@@ -1,4 +1,4 @@
-//! What must agree between the files of all nodes, and the ids that must differ.
+//! The static configs that must be the same on all nodes, and the node ids that must differ.
 
 use std::collections::BTreeMap;
 
@@ -15,27 +15,28 @@ use crate::facts::subject::Subject;
 use crate::facts::subject::brokers_have;
 use crate::finding::{Finding, Severity};
 
-/// A running replica fetches at least every 500 ms.
-const FETCH_MS_MAX: u64 = 1_500;
+/// A replica counts as running if its last fetch is at most this old. A running replica fetches at
+/// least every 500 ms.
+const FETCH_AGE_MS_MAX: u64 = 1_500;
 
-/// Nodes by their role.
+/// Node ids, grouped by role.
 #[derive(Default)]
 pub struct Nodes {
     pub brokers: Vec<i32>,
     pub controllers: Vec<i32>,
 }
 
-/// The nodes that are known to have an authorizer, or with `false` to have none.
-pub fn with_authorizer(facts: &ClusterFacts, wanted: bool) -> Nodes {
+/// The nodes that are known to have an authorizer or, if `has_authorizer` is false, to have none.
+pub fn with_authorizer(facts: &ClusterFacts, has_authorizer: bool) -> Nodes {
     let brokers = facts
         .brokers
         .iter()
-        .filter(|(_, broker)| broker.has_authorizer == Some(wanted));
+        .filter(|(_, broker)| broker.has_authorizer == Some(has_authorizer));
     let controllers = facts.controller_settings.iter().filter(|(_, settings)| {
         settings
             .get(AUTHORIZER)
             .is_some_and(|class| !class.is_empty())
-            == wanted
+            == has_authorizer
     });
     Nodes {
         brokers: brokers.map(|(id, _)| *id).collect(),
@@ -49,51 +50,66 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         "A topic without an override uses its leader's value; kraftd assumes the highest.",
     );
     let keys = SHARED.into_iter().chain([min_isr]);
-    let differing = keys.filter_map(|(key, result)| difference(subject, key, result));
+    let differing = keys.filter_map(|(key, consequence)| difference(subject, key, consequence));
     authorizer(subject).into_iter().chain(differing).collect()
 }
 
+/// Reports nodes that disagree on whether the cluster has an authorizer.
 fn authorizer(subject: &Subject<'_>) -> Option<Finding> {
-    let [open, guarded] = [false, true].map(|wanted| with_authorizer(subject.facts, wanted));
-    let source = subject.facts.source.broker_view();
-    let has_no_acl =
-        subject.image().acls().by_id().is_empty() && source.is_none_or(|view| view.knows_acls);
-    if has_no_acl
-        && guarded.controllers.is_empty()
-        && (1..open.brokers.len()).contains(&guarded.brokers.len())
-    {
+    let unguarded = with_authorizer(subject.facts, false);
+    let guarded = with_authorizer(subject.facts, true);
+    let has_acls = !subject.image().acls().by_id().is_empty();
+
+    // If only a minority of the brokers has an authorizer in a cluster without ACLs, that minority
+    // is the likely mistake. A view from the brokers may lack the ACLs.
+    let broker_view = subject.facts.source.broker_view();
+    let is_known_without_acls = !has_acls && broker_view.is_none_or(|view| view.knows_acls);
+    let is_minority = (1..unguarded.brokers.len()).contains(&guarded.brokers.len());
+    if is_known_without_acls && guarded.controllers.is_empty() && is_minority {
         return Some(stray_authorizer(&guarded.brokers));
     }
+
     if !guarded.brokers.is_empty() || !guarded.controllers.is_empty() {
-        return missing_authorizer(&open.brokers, &open.controllers);
+        return missing_authorizer(&unguarded.brokers, &unguarded.controllers);
     }
-    let is_doubtful = open.brokers.is_empty() && !subject.image().acls().by_id().is_empty();
+
+    // No node is known to have an authorizer. If nothing is known of the brokers, ACLs suggest that
+    // they have one.
+    if !has_acls || !unguarded.brokers.is_empty() {
+        return None;
+    }
     let text = format!(
         "The cluster has ACLs, but controller {} has no authorizer.",
-        open.controllers.first().filter(|_| is_doubtful)?
+        unguarded.controllers.first()?
     );
     let advice = "Check that the brokers have an authorizer, or pass --bootstrap-server so that \
         kraftd checks it.";
     Some(Finding::advice(Check::SettingDiffers, text, advice))
 }
 
-fn difference(subject: &Subject<'_>, key: &str, result: &str) -> Option<Finding> {
-    let mut groups = BTreeMap::<&str, Vec<String>>::new();
+/// Reports that the nodes have different values for the config `key`. `consequence` starts the
+/// advice.
+fn difference(subject: &Subject<'_>, key: &str, consequence: &str) -> Option<Finding> {
     let controllers = subject.facts.controller_settings.iter();
     let controllers = controllers
         .map(|(id, settings)| ("controller", *id, settings.get(key).map(String::as_str)));
     let brokers = subject.facts.broker_settings(subject.image());
-    for (noun, id, value) in
-        controllers.chain(brokers.map(|(id, settings)| ("broker", id, settings.get(key))))
-    {
+    let brokers = brokers.map(|(id, settings)| ("broker", id, settings.get(key)));
+
+    let mut nodes_by_value = BTreeMap::<&str, Vec<String>>::new();
+    for (role, id, value) in controllers.chain(brokers) {
         if let Some(value) = value.filter(|value| !value.is_empty()) {
-            groups
+            nodes_by_value
                 .entry(value)
                 .or_default()
-                .push(format!("{noun} {id}"));
+                .push(format!("{role} {id}"));
         }
     }
-    let parts = groups
+    if nodes_by_value.len() <= 1 {
+        return None;
+    }
+
+    let parts = nodes_by_value
         .iter()
         .map(|(value, nodes)| format!("{} at {}", quote(value), examples(nodes, nodes.len())));
     let text = format!(
@@ -101,13 +117,14 @@ fn difference(subject: &Subject<'_>, key: &str, result: &str) -> Option<Finding>
         Vec::from_iter(parts).join("; ")
     );
     let advice = format!(
-        "{result} Set the same value in server.properties on all nodes, and restart the changed \
-         nodes one at a time."
+        "{consequence} Set the same value in server.properties on all nodes, and restart the \
+         changed nodes one at a time."
     );
-    (groups.len() > 1).then(|| Finding::advice(Check::SettingDiffers, text, &advice))
+    Some(Finding::advice(Check::SettingDiffers, text, &advice))
 }
 
-/// Without ACLs, a copy of these brokers' lines would lock the clients out everywhere.
+/// The finding for the few brokers that have an authorizer in a cluster without ACLs. Copying their
+/// config to the other nodes would lock the clients out everywhere.
 fn stray_authorizer(brokers: &[i32]) -> Finding {
     let text = format!(
         "{} an authorizer, unlike most brokers. The cluster has no ACL, so such a broker may deny \
@@ -125,7 +142,7 @@ fn stray_authorizer(brokers: &[i32]) -> Finding {
     }
 }
 
-/// For nodes without an authorizer, in a cluster in which others have one.
+/// Reports the nodes without an authorizer, in a cluster in which other nodes have one.
 fn missing_authorizer(brokers: &[i32], controllers: &[i32]) -> Option<Finding> {
     let text = match (controllers.len(), brokers) {
         (0, []) => return None,
@@ -142,6 +159,7 @@ fn missing_authorizer(brokers: &[i32], controllers: &[i32]) -> Option<Finding> {
             form(total, "has", "have")
         ),
     };
+
     let advice = format!(
         "Copy {AUTHORIZER}, super.users and allow.everyone.if.no.acl.found from the other nodes, \
          and restart the changed ones one at a time. The principals of all nodes need \
@@ -155,13 +173,19 @@ fn missing_authorizer(brokers: &[i32], controllers: &[i32]) -> Option<Finding> {
     })
 }
 
-/// A voter fetches, and so does another process with its id.
+/// Reports that a voter is fetching, and so is another process with the same node id.
 pub fn shared_id(voter: &Member, observers: &[Member]) -> Option<Finding> {
-    let fetches = |member: &Member| member.fetch_age_ms.is_some_and(|ms| ms <= FETCH_MS_MAX);
-    let id = Some(voter.key.id).filter(|_| fetches(voter))?;
+    let is_fetching =
+        |member: &Member| member.fetch_age_ms.is_some_and(|ms| ms <= FETCH_AGE_MS_MAX);
+    if !is_fetching(voter) {
+        return None;
+    }
+
+    let id = voter.key.id;
     let other = observers
         .iter()
-        .find(|other| other.key.id == id && !voter.key.names(other.key) && fetches(other))?;
+        .find(|other| other.key.id == id && !voter.key.names(other.key) && is_fetching(other))?;
+
     let text = format!(
         "Two processes have node.id {id}: the voter, and a broker or another controller with \
          directory id {}.",

@@ -18,20 +18,21 @@ use crate::plan::check_drain;
 use crate::remedies::premise::Premise;
 use crate::remedies::{Action, Remedy};
 
-/// In a stop and in a start of a combined node, its controller runs without its broker. Only after
-/// this time does that suggest a change of `process.roles`.
+/// How long a combined node must run without its broker to suggest a change of `process.roles`.
+/// During a stop or a start, its controller also runs alone for a while.
 const ROLE_CHANGE_MS: u64 = 5 * 60_000;
 
 const GHOST_ADVICE: &str = "The broker has no replicas, but it can be assigned new ones and can \
     block upgrades. If it was retired, unregister it:";
-const DEAD_FOR_GOOD: &str = "docs/guide/emergencies.md#a-broker-is-dead-for-good";
+const DEAD_BROKER_GUIDE: &str = "docs/guide/emergencies.md#a-broker-is-dead-for-good";
 
+/// Builds the finding for a broker that is down. `lists` has the partitions that it affects.
 pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &Lists) -> Finding {
     let since = match subject.timeline.broker_state(id) {
         Some((time, _)) => Some(Since::exactly(time)),
         None => subject.timeline.before_start(),
     };
-    let text = state(subject, id, since);
+    let text = describe_state(subject, id, since);
 
     let may_be_retired = subject.may_be_retired(id) && !subject.refutes(Premise::IsDown(id));
     let has_replicas = subject.counts.brokers.contains_key(&id);
@@ -43,7 +44,7 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &Lists) -> Finding 
     } else {
         let mut finding = outage(subject, id, text);
         if may_be_retired {
-            add_retirement(subject, id, lists, &mut finding);
+            add_retirement_advice(subject, id, lists, &mut finding);
         }
         finding
     };
@@ -57,7 +58,7 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &Lists) -> Finding 
 }
 
 /// The sentence that says what has happened to the broker, and when.
-fn state(subject: &Subject<'_>, id: i32, since: Option<Since>) -> String {
+fn describe_state(subject: &Subject<'_>, id: i32, since: Option<Since>) -> String {
     if let Some((time, event)) = subject.timeline.broker_state(id) {
         let time = clock(time, subject.now);
         return match event {
@@ -86,6 +87,7 @@ fn state(subject: &Subject<'_>, id: i32, since: Option<Since>) -> String {
     format!("Broker {id} {state}{}.", Since::clause(since, subject.now))
 }
 
+/// Builds the finding for a broker that is expected to return, with the advice to bring it back.
 fn outage(subject: &Subject<'_>, id: i32, text: String) -> Finding {
     let mut actions = Vec::new();
     let mut advice = String::new();
@@ -102,7 +104,7 @@ fn outage(subject: &Subject<'_>, id: i32, text: String) -> Finding {
     }
     actions.push(Action::StartBroker(id));
 
-    if let Some(sentence) = obstacle(subject, id) {
+    if let Some(sentence) = obstacle_to_start(subject, id) {
         advice += &format!(" {sentence}");
     }
 
@@ -116,7 +118,8 @@ fn outage(subject: &Subject<'_>, id: i32, text: String) -> Finding {
     }
 }
 
-/// Says "start" only with evidence that no process runs.
+/// The advice that fits what is known of the broker's process. It says to start the broker only
+/// with evidence that no process is running.
 fn next_step(subject: &Subject<'_>, id: i32) -> String {
     let registration = subject.image().broker(NodeId(id));
     let name = match registration.and_then(|broker| broker.endpoints.first()) {
@@ -150,24 +153,24 @@ fn next_step(subject: &Subject<'_>, id: i32) -> String {
     }
 
     // The controller notes a crash after it has found the broker's port closed.
-    let has_ended = BrokerPhase::of(registration) == BrokerPhase::ShutDown
+    let has_exited = BrokerPhase::of(registration) == BrokerPhase::ShutDown
         || subject.quorum().has_note(NodeId(id), NoteKind::Crashed);
     match subject.facts.port(id) {
         Some(PortSymptom::Silent) => format!(
             "The port of {name} accepts connections, but does not respond. Check its log, garbage \
              collection and disks, and any proxy or firewall in front of it."
         ),
-        Some(PortSymptom::Unreachable) if !has_ended => format!(
+        Some(PortSymptom::Unreachable) if !has_exited => format!(
             "No connection to {name} succeeds. Check that its host is up, then DNS, the network \
              and firewalls."
         ),
-        None if !has_ended => format!("If {name} has stopped, start it. Its log has the cause."),
+        None if !has_exited => format!("If {name} has stopped, start it. Its log has the cause."),
         _ => format!("Start {name}. If it does not return, read its log."),
     }
 }
 
-/// Why a start may not bring the broker back.
-fn obstacle(subject: &Subject<'_>, id: i32) -> Option<String> {
+/// A sentence that says why a start may not bring the broker back, if kraftd knows a reason.
+fn obstacle_to_start(subject: &Subject<'_>, id: i32) -> Option<String> {
     let quorum = subject.quorum();
     let node = NodeId(id);
     if quorum.refused.contains(&node) || quorum.has_note(node, NoteKind::Refused) {
@@ -185,7 +188,7 @@ fn obstacle(subject: &Subject<'_>, id: i32) -> Option<String> {
         ));
     }
 
-    let other = heir_of_address(subject, node)?;
+    let other = broker_with_same_address(subject, node)?;
     Some(format!(
         "Broker {other} now has its address: if that is the same machine, restore its old node.id \
          and its data."
@@ -209,8 +212,8 @@ fn runs_only_as_controller(subject: &Subject<'_>, id: i32) -> bool {
     is_fetching && down_ms >= Some(ROLE_CHANGE_MS) && !subject.is_starting(id)
 }
 
-/// An active broker that advertises an address of this one.
-fn heir_of_address(subject: &Subject<'_>, node: NodeId) -> Option<NodeId> {
+/// Finds another active broker that advertises one of the addresses of broker `node`.
+fn broker_with_same_address(subject: &Subject<'_>, node: NodeId) -> Option<NodeId> {
     let image = subject.image();
     let endpoints = &image.broker(node)?.endpoints;
 
@@ -218,18 +221,18 @@ fn heir_of_address(subject: &Subject<'_>, node: NodeId) -> Option<NodeId> {
         .brokers()
         .values()
         .filter(|other| other.id != node && other.is_active());
-    let heir = others.find(|other| {
-        other.endpoints.iter().any(|theirs| {
-            endpoints
-                .iter()
-                .any(|own| own.host == theirs.host && own.port == theirs.port)
+    let successor = others.find(|other| {
+        other.endpoints.iter().any(|other_endpoint| {
+            endpoints.iter().any(|endpoint| {
+                endpoint.host == other_endpoint.host && endpoint.port == other_endpoint.port
+            })
         })
     });
-    heir.map(|broker| broker.id)
+    successor.map(|broker| broker.id)
 }
 
-/// Adds what to do if the broker does not return.
-fn add_retirement(subject: &Subject<'_>, id: i32, lists: &Lists, finding: &mut Finding) {
+/// Adds to the advice what to do if the broker was retired and does not return.
+fn add_retirement_advice(subject: &Subject<'_>, id: i32, lists: &Lists, finding: &mut Finding) {
     // A reassignment can move only partitions with a leader.
     let [offline, with_leader @ ..] = lists;
     let movable = Vec::from_iter(
@@ -245,8 +248,9 @@ fn add_retirement(subject: &Subject<'_>, id: i32, lists: &Lists, finding: &mut F
         finding.remedies.push(Action::Drain(id).into());
     }
     if can_drain && offline.count > 0 {
-        finding.advice += &format!(" Offline partitions first need a leader: see {DEAD_FOR_GOOD}.");
+        finding.advice +=
+            &format!(" Offline partitions first need a leader: see {DEAD_BROKER_GUIDE}.");
     } else if !can_drain {
-        finding.advice += &format!(" If it was retired, see {DEAD_FOR_GOOD}.");
+        finding.advice += &format!(" If it was retired, see {DEAD_BROKER_GUIDE}.");
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_core::controller::configs::own;
-use kraftd_core::image::{Broker, ZkMigration};
+use kraftd_core::image::ZkMigration;
 use kraftd_core::keys::SHUTDOWN_GUARD;
 use kraftd_core::node::Replica;
 use kraftd_core::types::format::{age_ms, clock, count, examples, form, number};
@@ -20,31 +20,44 @@ use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::Finding;
 use crate::remedies::Action;
 
-/// A broker may differ from the mean of its rack by this share, and always by one.
+/// A broker's count may differ from the mean of its rack by this percentage, and always by one.
 const SKEW_PERCENT: usize = 10;
-/// So many exits from the ISR within this time are flapping.
-const FLAPS_MIN: usize = 3;
-const FLAPS_MS: u64 = 3_600_000;
+/// A broker is flapping if it has left an ISR this often within [`FLAPPING_WINDOW_MS`].
+const FLAPPING_EXITS_MIN: usize = 3;
+const FLAPPING_WINDOW_MS: u64 = 3_600_000;
+
+/// A count for each broker that should be balanced, and the finding if it is not.
+struct SkewCheck {
+    check: Check,
+    count: fn(&Load) -> usize,
+    /// What is counted, as the start of the finding's text.
+    counted: &'static str,
+    advice: &'static str,
+}
+
+const REPLICA_SKEW: SkewCheck = SkewCheck {
+    check: Check::ReplicaSkew,
+    count: Load::replicas,
+    counted: "Replicas",
+    advice: "`kraftd plan --balance` plans the reassignments that even them out. It balances \
+             replica counts, not bytes.",
+};
+
+const LEADER_SKEW: SkewCheck = SkewCheck {
+    check: Check::LeaderSkew,
+    count: |load| load.preferred,
+    counted: "Preferred leaders",
+    advice: "`kraftd plan --balance` plans a new replica order, and also reassigns replicas if \
+             their counts are uneven.",
+};
 
 pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
-    let replicas = (
-        Check::ReplicaSkew,
-        "Replicas",
-        "`kraftd plan --balance` plans the reassignments that even them out. It balances replica \
-         counts, not bytes.",
-    );
-    let leaders = (
-        Check::LeaderSkew,
-        "Preferred leaders",
-        "`kraftd plan --balance` plans a new replica order, and also reassigns replicas if their \
-         counts are uneven.",
-    );
-    let found = [
+    let single_findings = [
         missing_racks(subject),
         missing_listener(subject),
         shared_listener(subject),
-        skew(subject, Load::replicas, replicas),
-        skew(subject, |it| it.preferred, leaders),
+        skew(subject, &REPLICA_SKEW),
+        skew(subject, &LEADER_SKEW),
         not_preferred(subject),
         few_voters(subject),
         guard_off(subject),
@@ -54,22 +67,30 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         elections::rescued(subject),
         elections::emptied(subject),
     ];
-    let found = found.into_iter().flatten().chain(flapping(subject));
-    let found = found
+
+    single_findings
+        .into_iter()
+        .flatten()
+        .chain(flapping(subject))
         .chain(super::comparisons::findings(subject))
-        .chain(restarting(subject));
-    found.chain(deleted_internal_topics(subject)).collect()
+        .chain(restarting(subject))
+        .chain(deleted_internal_topics(subject))
+        .collect()
 }
 
+/// Reports the brokers without a rack, if others have one.
 fn missing_racks(subject: &Subject<'_>) -> Option<Finding> {
-    let all = subject.image().brokers();
-    // Before Kafka 4.0, the brokers tell nothing of a fenced one but its id.
-    let known = all.values().filter(|broker| !broker.endpoints.is_empty());
-    let without = known.clone().filter(|broker| broker.rack.is_none());
-    let brokers = Vec::from_iter(without.map(|broker| broker.id.0));
-    if brokers.is_empty() || brokers.len() == known.count() {
+    let registered = subject.image().brokers();
+    // Before Kafka 4.0, the brokers report only the id of a fenced broker, so its rack is unknown.
+    let described = registered
+        .values()
+        .filter(|broker| !broker.endpoints.is_empty());
+    let without_rack = described.clone().filter(|broker| broker.rack.is_none());
+    let brokers = Vec::from_iter(without_rack.map(|broker| broker.id.0));
+    if brokers.is_empty() || brokers.len() == described.count() {
         return None;
     }
+
     let text = format!("{} no rack, unlike the others.", brokers_have(&brokers));
     let advice = "Set broker.rack on every broker, and restart the changed ones.";
     Some(Finding {
@@ -78,20 +99,32 @@ fn missing_racks(subject: &Subject<'_>) -> Option<Finding> {
     })
 }
 
-/// Clients of that listener get no leader for the partitions of these brokers.
+/// Reports the listener that the fewest active brokers lack. Clients of that listener get no leader
+/// for the partitions of these brokers.
 fn missing_listener(subject: &Subject<'_>) -> Option<Finding> {
-    let active = subject.image().brokers().values();
-    let active = active.filter(|it| it.is_active());
-    let endpoints = active.clone().flat_map(|it| &it.endpoints);
-    let names = BTreeSet::from_iter(endpoints.map(|it| &it.name));
-    let lacking = names.into_iter().map(|name| {
-        let without = active.clone();
-        let without = without.filter(|broker| broker.endpoints.iter().all(|it| it.name != *name));
-        (name, Vec::from_iter(without.map(|it| it.id.0)))
+    let active = subject
+        .image()
+        .brokers()
+        .values()
+        .filter(|broker| broker.is_active());
+    let endpoints = active.clone().flat_map(|broker| &broker.endpoints);
+    let names = BTreeSet::from_iter(endpoints.map(|endpoint| &endpoint.name));
+
+    let lacking_by_listener = names.into_iter().map(|name| {
+        let lacking = active.clone().filter(|broker| {
+            broker
+                .endpoints
+                .iter()
+                .all(|endpoint| endpoint.name != *name)
+        });
+        (name, Vec::from_iter(lacking.map(|broker| broker.id.0)))
     });
-    let lacking = lacking.filter(|it| !it.1.is_empty());
-    let (name, brokers) = lacking.min_by_key(|it| it.1.len())?;
-    let (who, name) = (brokers_have(&brokers), quote(name));
+    let (name, brokers) = lacking_by_listener
+        .filter(|(_, brokers)| !brokers.is_empty())
+        .min_by_key(|(_, brokers)| brokers.len())?;
+
+    let who = brokers_have(&brokers);
+    let name = quote(name);
     let text = format!(
         "{who} no listener {name}, so clients of that listener cannot reach the \
         partitions led there."
@@ -104,23 +137,23 @@ fn missing_listener(subject: &Subject<'_>) -> Option<Finding> {
     })
 }
 
-/// The cause is a copied file, or `localhost` on several machines.
+/// Reports active brokers that advertise the same address. The cause is a copied
+/// `server.properties`, or `localhost` on several machines.
 fn shared_listener(subject: &Subject<'_>) -> Option<Finding> {
-    let mut owners = BTreeMap::<_, BTreeSet<i32>>::new();
-    for broker in subject
-        .image()
-        .brokers()
-        .values()
-        .filter(|it| it.is_active())
-    {
-        for it in &broker.endpoints {
-            owners
-                .entry((&it.host, it.port))
+    let mut brokers_by_address = BTreeMap::<_, BTreeSet<i32>>::new();
+    let registered = subject.image().brokers().values();
+    for broker in registered.filter(|broker| broker.is_active()) {
+        for endpoint in &broker.endpoints {
+            brokers_by_address
+                .entry((&endpoint.host, endpoint.port))
                 .or_default()
                 .insert(broker.id.0);
         }
     }
-    let ((host, port), ids) = owners.into_iter().find(|it| it.1.len() > 1)?;
+    let ((host, port), ids) = brokers_by_address
+        .into_iter()
+        .find(|(_, ids)| ids.len() > 1)?;
+
     let brokers = Vec::from_iter(ids);
     let text = format!(
         "Brokers {} advertise the same address {}, so clients can reach the wrong broker.",
@@ -134,70 +167,91 @@ fn shared_listener(subject: &Subject<'_>) -> Option<Finding> {
     })
 }
 
-/// Racks of different sizes cannot have equal counts, so brokers are compared within a rack.
-/// Preferred leaders need not follow the racks: if each rack has one broker, all are compared.
-fn skew(
-    subject: &Subject<'_>,
-    measure: impl Fn(&Load) -> usize,
-    (check, what, advice): (Check, &str, &str),
-) -> Option<Finding> {
-    let mut racks: BTreeMap<Option<&str>, Vec<(usize, i32)>> = BTreeMap::new();
-    let is_usable = |it: &&Broker| it.has_uncordoned_dir();
-    let all = subject.image().brokers().values().map(|it| &**it);
-    for broker in all.filter(is_usable) {
-        let load = subject.counts.brokers.get(&broker.id.0);
+/// The number of replicas or preferred leaders on one broker. The order is by that number.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct BrokerCount {
+    count: usize,
+    id: i32,
+}
+
+/// Reports the fullest and the emptiest broker of the most uneven rack.
+fn skew(subject: &Subject<'_>, skew_check: &SkewCheck) -> Option<Finding> {
+    // Racks of different sizes cannot have equal counts, so brokers are compared within a rack.
+    let mut racks: BTreeMap<Option<&str>, Vec<BrokerCount>> = BTreeMap::new();
+    let registered = subject.image().brokers().values();
+    for broker in registered.filter(|broker| broker.has_uncordoned_dir()) {
+        let id = broker.id.0;
+        let load = subject.counts.brokers.get(&id);
         if load.is_some() || broker.is_active() {
+            let count = load.map_or(0, skew_check.count);
             let rack = racks.entry(broker.rack.as_deref()).or_default();
-            rack.push((load.map_or(0, &measure), broker.id.0));
+            rack.push(BrokerCount { count, id });
         }
     }
+
+    // Preferred leaders need not follow the racks: if each rack has one broker, all are compared.
     let mut groups: Vec<_> = racks.into_values().collect();
-    if groups.iter().all(|it| it.len() == 1) {
+    if groups.iter().all(|group| group.len() == 1) {
         groups = vec![groups.concat()];
     }
-    let uneven = groups.iter().filter_map(|group| {
-        let (least, most) = (*group.iter().min()?, *group.iter().max()?);
-        let mean = group.iter().map(|it| it.0).sum::<usize>() / group.len();
-        let distance = (most.0 - mean).max(mean - least.0);
-        (distance > (mean * SKEW_PERCENT / 100).max(1)).then_some((distance, least, most))
+
+    let uneven_groups = groups.iter().filter_map(|group| {
+        let least = *group.iter().min()?;
+        let most = *group.iter().max()?;
+        let mean = group.iter().map(|broker| broker.count).sum::<usize>() / group.len();
+        let deviation = (most.count - mean).max(mean - least.count);
+        let tolerance = (mean * SKEW_PERCENT / 100).max(1);
+        (deviation > tolerance).then_some((deviation, least, most))
     });
-    let (_, (least, low), (most, high)) = uneven.max()?;
+    let (_, least, most) = uneven_groups.max()?;
+
     let text = format!(
-        "{what} are uneven: broker {high} has {}, broker {low} has {}.",
-        number(most),
-        number(least)
+        "{} are uneven: broker {} has {}, broker {} has {}.",
+        skew_check.counted,
+        most.id,
+        number(most.count),
+        least.id,
+        number(least.count)
     );
     Some(Finding {
-        brokers: vec![high, low],
-        ..Finding::advice(check, text, advice)
+        brokers: vec![most.id, least.id],
+        ..Finding::advice(skew_check.check, text, skew_check.advice)
     })
 }
 
+/// Reports the partitions that are not led by their preferred replica, although its broker is ready
+/// to lead.
 fn not_preferred(subject: &Subject<'_>) -> Option<Finding> {
     let loads = subject.counts.brokers.iter();
     let sick = subject.quorum().sick(subject.image());
+
     // A broker that still copies replicas should not lead yet.
-    let is_due = |id: i32, load: &Load| {
+    let is_ready_to_lead = |id: i32, load: &Load| {
         load.out_of_sync == 0 && !subject.demoted().contains(id) && !sick.contains(&id)
     };
-    let waiting =
-        Vec::from_iter(loads.filter(|(id, load)| load.displaced > 0 && is_due(**id, load)));
-    let waiting = waiting.into_iter();
-    let total: usize = waiting.clone().map(|(_, load)| load.displaced).sum();
+    let waiting = Vec::from_iter(
+        loads.filter(|(id, load)| load.displaced > 0 && is_ready_to_lead(**id, load)),
+    );
+    let total: usize = waiting.iter().map(|(_, load)| load.displaced).sum();
+    if total == 0 {
+        return None;
+    }
+
     let text = format!(
         "{} {} not led by the preferred replica, although it is in sync.",
         count(total, "partition"),
         form(total, "is", "are")
     );
+
     // The command covers all partitions, also those whose preferred replica is on a sick broker.
-    let is_displaced = |id: &i32| {
+    let has_displaced_leaders = |id: &i32| {
         subject
             .counts
             .brokers
             .get(id)
             .is_some_and(|load| load.displaced > 0)
     };
-    let (ending, remedies) = match sick.iter().copied().find(is_displaced) {
+    let (last_sentence, remedies) = match sick.iter().copied().find(has_displaced_leaders) {
         Some(id) => (
             format!("A preferred leader election now could make the sick broker {id} a leader."),
             Vec::new(),
@@ -207,10 +261,12 @@ fn not_preferred(subject: &Subject<'_>) -> Option<Finding> {
             vec![Action::ElectPreferred.into()],
         ),
     };
-    let advice =
-        format!("By default, the controller elects preferred leaders every 5 minutes. {ending}");
-    (total > 0).then(|| Finding {
-        brokers: waiting.map(|(id, _)| *id).collect(),
+    let advice = format!(
+        "By default, the controller elects preferred leaders every 5 minutes. {last_sentence}"
+    );
+
+    Some(Finding {
+        brokers: waiting.iter().map(|(id, _)| **id).collect(),
         remedies,
         ..Finding::advice(Check::LeadersNotPreferred, text, &advice)
     })
@@ -223,27 +279,36 @@ fn few_voters(subject: &Subject<'_>) -> Option<Finding> {
         count(voters, "voter")
     );
     let advice = "Run three controllers, and add the new ones as voters.";
-    let is_few = matches!(voters, 1 | 2) && subject.image().brokers().len() > 1;
-    is_few.then(|| Finding::advice(Check::FewVoters, text, advice))
+    let has_too_few = matches!(voters, 1 | 2) && subject.image().brokers().len() > 1;
+    has_too_few.then(|| Finding::advice(Check::FewVoters, text, advice))
 }
 
-/// The override for a stop of the whole cluster outlives that stop.
+/// Reports a dynamic config that turns the shutdown guard off. It is set for a stop of the whole
+/// cluster, and outlives that stop.
 fn guard_off(subject: &Subject<'_>) -> Option<Finding> {
-    let all = own::place(subject.image(), SHUTDOWN_GUARD);
+    let resource = own::place(subject.image(), SHUTDOWN_GUARD);
     let text =
         format!("A cluster-wide dynamic config turns the shutdown guard off: {SHUTDOWN_GUARD}=0.");
     let advice = "After the maintenance, remove the dynamic config so that the controllers' \
                   static config applies again:";
     (own::stored(subject.image(), SHUTDOWN_GUARD)? == "0").then(|| Finding {
-        remedies: vec![Action::DeleteConfigs(all, vec![SHUTDOWN_GUARD.to_owned()]).into()],
+        remedies: vec![Action::DeleteConfigs(resource, vec![SHUTDOWN_GUARD.to_owned()]).into()],
         ..Finding::advice(Check::GuardOff, text, advice)
     })
 }
 
 fn cordoned(subject: &Subject<'_>) -> Option<Finding> {
-    let all = subject.image().brokers().values();
-    let brokers = Vec::from_iter(all.filter(|it| !it.has_uncordoned_dir()).map(|it| it.id.0));
-    let who = (!brokers.is_empty()).then(|| brokers_have(&brokers))?;
+    let registered = subject.image().brokers().values();
+    let brokers = Vec::from_iter(
+        registered
+            .filter(|broker| !broker.has_uncordoned_dir())
+            .map(|broker| broker.id.0),
+    );
+    if brokers.is_empty() {
+        return None;
+    }
+
+    let who = brokers_have(&brokers);
     let text = format!("{who} only cordoned log directories, which get no new replicas.");
     let advice = "Unless you are about to retire these directories, remove cordoned.log.dirs.";
     Some(Finding {
@@ -263,14 +328,15 @@ fn migration(subject: &Subject<'_>) -> Option<Finding> {
     Some(Finding::advice(Check::MigrationUnfinished, text, advice))
 }
 
-/// Brokers create such a topic again, empty, so nothing else shows the loss.
+/// Reports the internal topics that were deleted in the last 24 hours. Brokers create such a topic
+/// again, empty, so nothing else shows the loss.
 fn deleted_internal_topics(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    const RESULTS: [&str; INTERNAL.len()] = [
+    const CONSEQUENCES: [&str; INTERNAL.len()] = [
         "Consumer groups have lost their offsets, and resume according to auto.offset.reset",
         "Open transactions can hang, and block consumers with read_committed",
     ];
-    let all = INTERNAL.into_iter().zip(RESULTS);
-    all.filter_map(|(name, result)| {
+    let topics = INTERNAL.into_iter().zip(CONSEQUENCES);
+    topics.filter_map(|(name, consequence)| {
         let since = subject.timeline.internal_topic_deletion(name)?;
 
         // With broker access only, a topic also vanishes when an ACL hides it.
@@ -282,11 +348,11 @@ fn deleted_internal_topics(subject: &Subject<'_>) -> impl Iterator<Item = Findin
 
         let time = clock(since.time, subject.now);
         let text = if since.is_exact {
-            format!("Topic {name} was deleted at {time}. {result}.")
+            format!("Topic {name} was deleted at {time}. {consequence}.")
         } else {
             format!(
                 "Topic {name} may have been deleted: it was created only at {time}, after the \
-                 deletion of some topic. If so: {result}."
+                 deletion of some topic. If so: {consequence}."
             )
         };
         let advice = format!(
@@ -302,19 +368,26 @@ fn deleted_internal_topics(subject: &Subject<'_>) -> impl Iterator<Item = Findin
     })
 }
 
-/// While such a broker is down, the finding of that says the same.
+/// Reports the unfenced brokers that keep restarting. While such a broker is down, `broker-down`
+/// says the same.
 fn restarting(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    let active = subject.image().brokers().values().filter(|it| !it.fenced);
-    active.filter_map(|broker| {
-        let (id, (starts, time)) = (broker.id.0, subject.restarts(broker.id.0)?);
+    let unfenced = subject
+        .image()
+        .brokers()
+        .values()
+        .filter(|broker| !broker.fenced);
+    unfenced.filter_map(|broker| {
+        let id = broker.id.0;
+        let (starts, first_start) = subject.restarts(id)?;
+
         let text = format!(
             "Broker {id} has started {starts} times since {}.",
-            clock(time, subject.now)
+            clock(first_start, subject.now)
         );
         let advice =
             "Unless you restarted it, check its log or its service manager to see why it exits.";
         Some(Finding {
-            since: Some(Since::exactly(time)),
+            since: Some(Since::exactly(first_start)),
             ends_with_since: true,
             brokers: vec![id],
             remedies: vec![Action::Inspect(id).into()],
@@ -323,38 +396,71 @@ fn restarting(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     })
 }
 
-/// If several followers flap only on partitions of one leader, that leader is the cause.
+/// A follower that has often fallen out of an ISR in the last hour.
+struct FlappingFollower {
+    id: i32,
+    isr_exits: usize,
+    since: Since,
+}
+
+/// Reports the followers that keep falling out of sync, or else the leader that they have in
+/// common.
 fn flapping(subject: &Subject<'_>) -> Vec<Finding> {
-    let (image, mut leaders, mut followers) = (subject.image(), BTreeSet::new(), Vec::new());
+    let image = subject.image();
+    let mut leaders = BTreeSet::new();
+    let mut followers = Vec::new();
     for id in image.brokers().keys() {
-        let exits = subject.timeline.broker(id.0).into_iter();
-        let exits = exits.flat_map(|it| &it.exits);
-        let recent = Vec::from_iter(exits.filter(|it| age_ms(it.0, subject.as_of) < FLAPS_MS));
-        if recent.len() >= FLAPS_MIN {
-            followers.push((id.0, recent.len(), Since::at_least(recent[0].0)));
-            leaders.extend(recent.iter().filter_map(|(_, (topic, index))| {
-                let partition = image.topic_by_id(*topic)?.partition(PartitionId(*index))?;
-                Some(partition.leader())
-            }));
+        let history = subject.timeline.broker(id.0);
+        let exits = history.into_iter().flat_map(|history| &history.exits);
+        let recent = Vec::from_iter(
+            exits.filter(|(time, _)| age_ms(*time, subject.as_of) < FLAPPING_WINDOW_MS),
+        );
+        if recent.len() < FLAPPING_EXITS_MIN {
+            continue;
         }
+
+        let (first_exit, _) = recent[0];
+        followers.push(FlappingFollower {
+            id: id.0,
+            isr_exits: recent.len(),
+            since: Since::at_least(*first_exit),
+        });
+        leaders.extend(recent.iter().filter_map(|(_, (topic, index))| {
+            let partition = image.topic_by_id(*topic)?.partition(PartitionId(*index))?;
+            Some(partition.leader())
+        }));
     }
-    let shared = leaders.first().filter(|it| leaders.len() == 1 && **it >= 0);
-    let shared = shared.copied().filter(|_| followers.len() > 1);
-    if shared.is_some() {
-        followers.sort_by_key(|(.., since)| *since);
+
+    // If several followers flap only on partitions of one leader, that leader is the cause. It gets
+    // a single finding, with the earliest start.
+    let common_leader = if followers.len() > 1 && leaders.len() == 1 {
+        leaders.first().copied().filter(|leader| *leader >= 0)
+    } else {
+        None
+    };
+    if common_leader.is_some() {
+        followers.sort_by_key(|follower| follower.since);
         followers.truncate(1);
     }
-    let findings = followers.into_iter().map(|(follower, exits, since)| {
+
+    let findings = followers.into_iter().map(|follower| {
+        let FlappingFollower {
+            id,
+            isr_exits,
+            since,
+        } = follower;
         let clause = Since::clause(Some(since), subject.now);
-        let text = match shared {
-            Some(id) => format!("The followers of broker {id} keep falling out of sync{clause}."),
-            None => format!("Broker {follower} fell out of sync {exits} times{clause}."),
+        let text = match common_leader {
+            Some(leader) => {
+                format!("The followers of broker {leader} keep falling out of sync{clause}.")
+            }
+            None => format!("Broker {id} fell out of sync {isr_exits} times{clause}."),
         };
         let advice = "Check its garbage collection, its disk and its network.";
         Finding {
             since: Some(since),
             ends_with_since: true,
-            brokers: vec![shared.unwrap_or(follower)],
+            brokers: vec![common_leader.unwrap_or(id)],
             ..Finding::advice(Check::Flapping, text, advice)
         }
     });

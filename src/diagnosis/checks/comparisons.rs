@@ -1,4 +1,5 @@
-//! The comparisons of logs before doubtful elections: for whom they wait, and how they have ended.
+//! The controller compares the replicas' logs before an election after an unclean shutdown. These
+//! rules report for which brokers a comparison waits, and how past ones have ended.
 
 use kraftd_core::image::Broker;
 use kraftd_core::keys::COMPARE_MS;
@@ -19,8 +20,10 @@ use crate::remedies::Action;
 pub(super) fn of_loading_broker(subject: &Subject<'_>, finding: &Finding) -> Option<String> {
     let id = *finding.brokers.first()?;
     let is_awaited = subject.quorum().has_note(NodeId(id), NoteKind::Awaited);
+    // A broker that the finding says to stop must not be waited for.
     let is_loading =
         subject.is_starting(id) && !finding.remedies.contains(&Action::StopBroker(id).into());
+
     (finding.check == Check::BrokerDown && is_awaited && is_loading).then(|| {
         format!(
             "Broker {id} may still be loading its partitions: check its log. By default, the \
@@ -30,46 +33,55 @@ pub(super) fn of_loading_broker(subject: &Subject<'_>, finding: &Finding) -> Opt
     })
 }
 
-/// Further sentences for a partition that waits. kraftd 0.4.0 does not name the brokers.
+/// Further sentences of advice that name the brokers for which a comparison waits. Empty if the
+/// controller names none, as kraftd 0.4.0 does.
 pub(super) fn awaited(subject: &Subject<'_>) -> String {
     let is_active = |id: &NodeId| subject.image().broker(*id).is_some_and(Broker::is_active);
-    let all = subject.notes(NoteKind::Awaited).map(|noted| noted.broker);
-    let (running, fenced): (Vec<_>, Vec<_>) = all.partition(is_active);
+    let awaited_brokers = subject.notes(NoteKind::Awaited).map(|noted| noted.broker);
+    let (running, fenced): (Vec<_>, Vec<_>) = awaited_brokers.partition(is_active);
+
     let groups = [("a response from", running), ("the start of", fenced)].into_iter();
     let groups = groups
         .filter(|(_, ids)| !ids.is_empty())
-        .map(|(what, ids)| {
+        .map(|(event, ids)| {
             let noun = form(ids.len(), "broker", "brokers");
-            format!("for {what} {noun} {}", examples(&ids, ids.len()))
+            format!("for {event} {noun} {}", examples(&ids, ids.len()))
         });
-    match Vec::from_iter(groups).join(", and ") {
-        none if none.is_empty() => none,
-        whom => format!(
-            " The controller waits {whom}. {COMPARE_MS}=0 ends the wait, and loses the messages \
-             that only an awaited broker has: see docs/guide/power-cut.md#end-the-wait."
-        ),
+    let clauses = Vec::from_iter(groups).join(", and ");
+    if clauses.is_empty() {
+        return String::new();
     }
+
+    format!(
+        " The controller waits {clauses}. {COMPARE_MS}=0 ends the wait, and loses the messages \
+         that only an awaited broker has: see docs/guide/power-cut.md#end-the-wait."
+    )
 }
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let doubts = Doubt::ALL.map(Some).into_iter().chain([None]);
-    let ended = doubts.filter_map(|doubt| ended(subject, doubt));
-    ended.chain(transactions(subject))
+    let outcomes = doubts.filter_map(|doubt| ended(subject, doubt));
+    outcomes.chain(transactions(subject))
 }
 
+/// Reports the comparisons of the last 24 hours that have ended with this `doubt`. With `None`,
+/// those that have left no doubt.
 fn ended(subject: &Subject<'_>, doubt: Option<Doubt>) -> Option<Finding> {
-    let found = recent(subject, subject.timeline.endings.by_doubt.get(&doubt)?);
-    let newest = found.first()?;
-    let all = found.iter().flat_map(|last| {
-        let times = last.election.times.iter();
+    let elections = recent(subject, subject.timeline.endings.by_doubt.get(&doubt)?);
+    let newest = elections.first()?;
+
+    let affected = elections.iter().flat_map(|latest| {
+        let times = latest.election.times.iter();
         let times = times.filter(|(_, time)| age_ms(**time, subject.as_of) < LOSS_MS);
-        times.map(|(index, _)| (last.topic, PartitionId(*index)))
+        times.map(|(index, _)| (latest.topic, PartitionId(*index)))
     });
-    let total = all.clone().count();
-    let listed = all.take(subject.listed_max());
+    let total = affected.clone().count();
+    let listed = affected.take(subject.listed_max());
     let partitions = Vec::from_iter(listed.map(|(topic, index)| PartitionName::of(topic, index)));
-    let (topic, last) = (newest.topic.name(), &newest.election.last);
-    let (check, what) = match doubt {
+
+    let topic = newest.topic.name();
+    let comparison = &newest.election.last;
+    let (check, predicate) = match doubt {
         Some(_) => (
             Check::PossibleLoss,
             "may have lost messages in an election, because",
@@ -80,12 +92,13 @@ fn ended(subject: &Subject<'_>, doubt: Option<Doubt>) -> Option<Finding> {
         ),
     };
     let text = format!(
-        "{} {what} {}: {}.",
+        "{} {predicate} {}: {}.",
         count(total, "partition"),
-        last.outcome(),
+        comparison.outcome(),
         examples(&partitions, total)
     );
-    let meaning = match doubt {
+
+    let consequence = match doubt {
         None => "Messages that all replicas had already lost cannot be recovered.",
         Some(Doubt::NoProof) => {
             "The other replica has truncated the messages that the new leader lacked; it is \
@@ -101,25 +114,27 @@ fn ended(subject: &Subject<'_>, doubt: Option<Doubt>) -> Option<Finding> {
         }
     };
     let mut advice = format!(
-        "In the latest election, for {topic}-{} at {}, {last}. {meaning} `kraftd history --topic \
-         {topic}` lists the elections.",
-        last.partition,
+        "In the latest election, for {topic}-{} at {}, {comparison}. {consequence} `kraftd history \
+         --topic {topic}` lists the elections.",
+        comparison.partition,
         clock(newest.time, subject.now)
     );
     if doubt.is_some() {
-        advice += &effect_on_applications(&found);
+        advice += &effect_on_applications(&elections);
     }
 
     let finding = Finding {
         partitions,
         ..Finding::advice(check, text, &advice)
     };
-    Some(with_topics(subject, &found, finding))
+    Some(with_topics(subject, &elections, finding))
 }
 
-/// No election of single partitions keeps a topic and its transaction coordinator in step.
+/// Warns that transactions may hang after a recent election that can have lost messages. Partitions
+/// are elected one by one, so nothing keeps a topic and its transaction coordinator in step.
 fn transactions(subject: &Subject<'_>) -> Option<Finding> {
     subject.image().topic_by_name(TRANSACTIONS)?;
+
     let timeline = subject.timeline;
     let compared = timeline
         .endings
@@ -128,12 +143,13 @@ fn transactions(subject: &Subject<'_>) -> Option<Finding> {
         .flat_map(|topics| recent(subject, topics));
     let unclean = recent(subject, &timeline.unclean).into_iter();
     let rescued = recent(subject, &timeline.rescues).into_iter();
-    let (time, topic) = (compared.map(|last| (last.time, last.topic)))
-        .chain(unclean.map(|last| (last.time, last.topic)))
-        .chain(rescued.map(|last| (last.time, last.topic)))
+    let (time, topic) = (compared.map(|latest| (latest.time, latest.topic)))
+        .chain(unclean.map(|latest| (latest.time, latest.topic)))
+        .chain(rescued.map(|latest| (latest.time, latest.topic)))
         .max_by_key(|(time, _)| *time)?;
 
-    // Brokers create the topic for the first transactional producer.
+    // Brokers create the topic for the first transactional producer, so an earlier election has
+    // affected no transaction.
     let first_use = timeline.internal_topic_creation(TRANSACTIONS);
     if first_use.is_some_and(|first_use| time < first_use) {
         return None;

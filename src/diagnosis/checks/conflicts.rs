@@ -1,4 +1,5 @@
-//! Settings of different nodes that cannot work together, and what all failing brokers share.
+//! Configs of different nodes that cannot work together, and replication that fails on all brokers
+//! at once.
 
 use std::collections::BTreeMap;
 
@@ -13,11 +14,12 @@ use crate::remedies::Action;
 
 pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let replication = listeners(subject).or_else(|| no_replication(subject));
-    let found = [timers(subject), replication].into_iter().flatten();
-    found.filter(|finding| subject.concerns(&finding.brokers))
+    let findings = [timers(subject), replication].into_iter().flatten();
+    findings.filter(|finding| subject.concerns(&finding.brokers))
 }
 
-fn problem(check: Check, brokers: Vec<i32>, text: String, advice: &str) -> Finding {
+/// Creates a Degraded finding about these brokers, whose remedy is to inspect the first one.
+fn degraded_finding(check: Check, brokers: Vec<i32>, text: String, advice: &str) -> Finding {
     Finding {
         remedies: Vec::from_iter(brokers.first().map(|id| Action::Inspect(*id).into())),
         brokers,
@@ -25,7 +27,8 @@ fn problem(check: Check, brokers: Vec<i32>, text: String, advice: &str) -> Findi
     }
 }
 
-/// Also of fenced brokers.
+/// The numeric value of the config `key` at each broker that has reported it, including fenced
+/// brokers.
 pub(super) fn numbers<'a>(
     subject: &Subject<'a>,
     key: &'a str,
@@ -34,26 +37,34 @@ pub(super) fn numbers<'a>(
     brokers.filter_map(|(id, broker)| Some((*id, broker.settings.value()?.get(key)?.parse().ok()?)))
 }
 
+/// Reports the brokers whose heartbeat interval is not shorter than the active controller's session
+/// timeout.
 fn timers(subject: &Subject<'_>) -> Option<Finding> {
-    let leader = subject
+    let leader_configs = subject
         .facts
         .controller_settings
         .get(&subject.quorum().leader?.0)?;
-    let session: usize = leader.get(SESSION)?.parse().ok()?;
-    let late = numbers(subject, HEARTBEAT).filter(|(_, interval)| *interval >= session);
-    let (brokers, intervals): (Vec<_>, Vec<_>) = late.unzip();
+    let session_ms: usize = leader_configs.get(SESSION)?.parse().ok()?;
+    let too_slow = numbers(subject, HEARTBEAT).filter(|(_, interval)| *interval >= session_ms);
+    let (brokers, intervals): (Vec<_>, Vec<_>) = too_slow.unzip();
+
     let text = format!(
-        "{} {HEARTBEAT}={}, but the controller fences a broker after {SESSION}={session}.",
+        "{} {HEARTBEAT}={}, but the controller fences a broker after {SESSION}={session_ms}.",
         brokers_have(&brokers),
         intervals.first()?
     );
     let advice = "A session must last for several heartbeats. Lower broker.heartbeat.interval.ms \
                   on the brokers (default 2000) or raise broker.session.timeout.ms on the \
                   controllers (default 9000), and restart the changed nodes one at a time.";
-    Some(problem(Check::SettingConflict, brokers, text, advice))
+    Some(degraded_finding(
+        Check::SettingConflict,
+        brokers,
+        text,
+        advice,
+    ))
 }
 
-fn endpoint<'a>(broker: &'a Broker, name: &str) -> Option<&'a Endpoint> {
+fn find_endpoint<'a>(broker: &'a Broker, name: &str) -> Option<&'a Endpoint> {
     broker
         .endpoints
         .iter()
@@ -61,17 +72,18 @@ fn endpoint<'a>(broker: &'a Broker, name: &str) -> Option<&'a Endpoint> {
 }
 
 impl<'a> Subject<'a> {
-    /// A broker copies from the listeners of other brokers that have the name of this endpoint.
+    /// The endpoint of this broker's inter-broker listener. The broker replicates from the
+    /// listeners of other brokers that have the same name.
     pub(super) fn replication_endpoint(&self, id: i32) -> Option<&'a Endpoint> {
         let settings = self.facts.brokers.get(&id)?.settings.value()?;
-        endpoint(
+        find_endpoint(
             self.image().broker(NodeId(id))?,
             replication_listener(settings)?,
         )
     }
 }
 
-fn describe(endpoint: &Endpoint) -> String {
+fn describe_listener(endpoint: &Endpoint) -> String {
     let protocol = SecurityProtocol::ALL
         .into_iter()
         .find(|known| known.id() == endpoint.security_protocol);
@@ -82,59 +94,87 @@ fn describe(endpoint: &Endpoint) -> String {
     )
 }
 
-/// Names the smallest group that lacks a listener over which other brokers replicate.
+/// Reports the smallest group of brokers that lack a listener over which other brokers replicate.
 fn listeners(subject: &Subject<'_>) -> Option<Finding> {
     let active = subject
         .image()
         .brokers()
         .values()
         .filter(|broker| broker.is_active());
-    let used = active
+    let used_endpoints = active
         .clone()
         .filter_map(|broker| subject.replication_endpoint(broker.id.0));
-    let used = BTreeMap::from_iter(used.map(|own| ((&own.name, own.security_protocol), own)));
-    let lacking = used.into_values().map(|wanted| {
-        let fits = |own: &Endpoint| own.security_protocol == wanted.security_protocol;
-        let without = active
+    let used_endpoints = BTreeMap::from_iter(
+        used_endpoints.map(|endpoint| ((&endpoint.name, endpoint.security_protocol), endpoint)),
+    );
+
+    let lacking = used_endpoints.into_values().map(|wanted| {
+        let has_same_protocol =
+            |endpoint: &Endpoint| endpoint.security_protocol == wanted.security_protocol;
+        let brokers = active
             .clone()
-            .filter(|broker| !endpoint(broker, &wanted.name).is_some_and(fits));
-        (wanted, Vec::from_iter(without.map(|broker| broker.id.0)))
+            .filter(|broker| !find_endpoint(broker, &wanted.name).is_some_and(has_same_protocol));
+        (wanted, Vec::from_iter(brokers.map(|broker| broker.id.0)))
     });
     let lacking = lacking.filter(|(_, brokers)| !brokers.is_empty());
     let (wanted, brokers) = lacking.min_by_key(|(_, brokers)| brokers.len())?;
+
     let text = format!(
         "{} no listener {}, which other brokers use for replication.",
         brokers_have(&brokers),
-        describe(wanted)
+        describe_listener(wanted)
     );
     let advice = "Compare inter.broker.listener.name, advertised.listeners and \
                   listener.security.protocol.map of all brokers, and restart the changed ones.";
-    Some(problem(Check::SettingConflict, brokers, text, advice))
+    Some(degraded_finding(
+        Check::SettingConflict,
+        brokers,
+        text,
+        advice,
+    ))
 }
 
-/// Disks do not fail together, so the cause is what the brokers share.
+/// Reports that no active broker replicates. Disks do not all fail together, so the cause is
+/// something that the brokers share.
 fn no_replication(subject: &Subject<'_>) -> Option<Finding> {
-    let (image, diagnoses) = (subject.image(), subject.quorum().diagnoses());
-    let copies_nothing = |id: &i32| {
+    let image = subject.image();
+    let diagnoses = subject.quorum().diagnoses();
+    let replicates_nothing = |id: &i32| {
         let progress = subject.facts.progress(image, *id, false);
-        progress.is_some_and(|progress| progress.is_stuck && progress.lag > 0)
-            || diagnoses
-                .get(id)
-                .is_some_and(|sick| sick.illness == Illness::Unknown && !sick.peers.is_empty())
+        let is_stuck = progress.is_some_and(|progress| progress.is_stuck && progress.lag > 0);
+        let stalls_for_unknown_reason = diagnoses.get(id).is_some_and(|diagnosis| {
+            diagnosis.illness == Illness::Unknown && !diagnosis.peers.is_empty()
+        });
+        is_stuck || stalls_for_unknown_reason
     };
+
     let active = image.brokers().values().filter(|broker| broker.is_active());
     let brokers = Vec::from_iter(active.map(|broker| broker.id.0));
-    let has_culprit = diagnoses.values().any(|sick| sick.illness.is_grave());
-    if brokers.len() < 2 || has_culprit || !brokers.iter().all(copies_nothing) {
+
+    // One hung or unreachable broker is a better explanation than a shared cause.
+    let has_culprit = diagnoses
+        .values()
+        .any(|diagnosis| diagnosis.illness.is_grave());
+    if brokers.len() < 2 || has_culprit || !brokers.iter().all(replicates_nothing) {
         return None;
     }
-    let shared = subject.replication_endpoint(brokers[0]).map(describe);
+
+    let listener = subject
+        .replication_endpoint(brokers[0])
+        .map(describe_listener);
     let advice = format!(
         "The brokers replicate over the listener {}. Check its credentials, certificates and \
          advertised addresses, and that the brokers' principal has CLUSTER_ACTION. Look for \
          ReplicaFetcher errors in the brokers' logs.",
-        shared.as_deref().unwrap_or("of inter.broker.listener.name")
+        listener
+            .as_deref()
+            .unwrap_or("of inter.broker.listener.name")
     );
     let text = "Replication is stalled on every broker.".to_owned();
-    Some(problem(Check::ReplicationBroken, brokers, text, &advice))
+    Some(degraded_finding(
+        Check::ReplicationBroken,
+        brokers,
+        text,
+        &advice,
+    ))
 }

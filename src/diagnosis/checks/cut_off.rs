@@ -1,4 +1,4 @@
-//! A fenced broker that still answers clients. Advice to start it would mislead.
+//! A fenced broker that still responds to clients. The usual advice to start it would mislead.
 
 use kraftd_core::image::{BrokerPhase, Image};
 use kraftd_core::node::Replica;
@@ -15,17 +15,23 @@ use crate::finding::{Finding, Severity};
 use crate::remedies::Action;
 
 impl ClusterFacts {
-    /// The controller keeps a sick broker fenced on purpose.
+    /// If broker `id` is fenced but responds, returns the property with which it finds the
+    /// controllers, or an empty string if that is unknown.
     pub fn cut_off(&self, image: &Image, id: i32) -> Option<&str> {
         let is_fenced = BrokerPhase::of(image.broker(NodeId(id))) == BrokerPhase::Fenced;
-        let found = self.brokers.get(&id)?.cut_off.as_deref();
-        found.filter(|_| is_fenced && !self.quorum.has_note(NodeId(id), NoteKind::Sick))
+        // The controller keeps a sick broker fenced on purpose.
+        if !is_fenced || self.quorum.has_note(NodeId(id), NoteKind::Sick) {
+            return None;
+        }
+        self.brokers.get(&id)?.cut_off.as_deref()
     }
 }
 
-/// The most certain cause first. `line` is the broker's list of controllers, or empty.
-fn advice(subject: &Subject<'_>, id: i32, line: &str) -> String {
-    let (quorum, node) = (subject.quorum(), NodeId(id));
+/// The advice for the most certain cause. `property` is the line of the broker's
+/// `server.properties` that lists the controllers, or is empty.
+fn advice(subject: &Subject<'_>, id: i32, property: &str) -> String {
+    let quorum = subject.quorum();
+    let node = NodeId(id);
     if quorum.refused.contains(&node) {
         return "The controller has refused this broker's process; another finding says why."
             .to_owned();
@@ -42,19 +48,19 @@ fn advice(subject: &Subject<'_>, id: i32, line: &str) -> String {
         );
     }
 
-    // Heartbeats go to the listed address only in a static quorum. Otherwise, a fetch shows that
-    // the list has done its job.
+    // Heartbeats go to the listed address only in a static quorum. In a dynamic one, a recent fetch
+    // shows that the list has led the broker to the controllers.
     let last_fetch = quorum.last_fetch(node);
     let is_fetching = last_fetch.is_some_and(|(_, age_ms)| age_ms <= STOP_EVIDENCE_MS);
-    let is_for_heartbeats = quorum.is_static() && line.starts_with(VOTERS);
+    let is_for_heartbeats = quorum.is_static() && property.starts_with(VOTERS);
     if let Some(address) = leader_address(subject)
         && (is_for_heartbeats || !is_fetching)
-        && !line.is_empty()
-        && !line.contains(&address)
+        && !property.is_empty()
+        && !property.contains(&address)
     {
         return format!(
-            "Its server.properties has {line}, but the active controller is at {address}. If no \
-             address in that list leads to that controller, correct the list, and restart the \
+            "Its server.properties has {property}, but the active controller is at {address}. If \
+             no address in that list leads to that controller, correct the list, and restart the \
              broker. Otherwise read the broker's log, and check its network to that controller."
         );
     }
@@ -86,13 +92,14 @@ fn leader_address(subject: &Subject<'_>) -> Option<String> {
     Some(Replica::address(&endpoint.host, endpoint.port))
 }
 
+/// Reports broker `id` if it is running, but fenced because it cannot reach the active controller.
 pub(super) fn finding(subject: &Subject<'_>, id: i32) -> Option<Finding> {
-    let line = subject.facts.cut_off(subject.image(), id)?;
+    let property = subject.facts.cut_off(subject.image(), id)?;
     if subject.is_starting(id) {
         return None;
     }
 
-    let advice = advice(subject, id, line);
+    let advice = advice(subject, id, property);
     let since = subject
         .timeline
         .broker_state(id)

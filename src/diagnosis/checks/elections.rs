@@ -1,5 +1,5 @@
-//! Recent elections of leaders that were not in sync, or empty. The partitions work again, so
-//! nothing else shows them.
+//! Recent elections of a leader that was out of sync or had an empty log. The partitions work
+//! again, so nothing else shows these elections.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -20,98 +20,109 @@ use crate::finding::Finding;
 /// For how long a past loss of messages is reported.
 pub(super) const LOSS_MS: u64 = 24 * 3_600_000;
 
-/// The last election of a topic.
+/// The latest election of some kind in a topic.
 pub(super) struct Last<'a, T> {
     pub topic: TopicRef<'a>,
     pub time: Timestamp,
+    /// What the timeline has recorded about the election.
     pub election: &'a T,
 }
 
-/// The newest first.
+/// Selects the elections of the last 24 hours whose topic exists and is in the scope. The newest is
+/// first.
 pub(super) fn recent<'a, T>(
     subject: &Subject<'a>,
-    all: &'a BTreeMap<Uuid, (Timestamp, T)>,
+    by_topic: &'a BTreeMap<Uuid, (Timestamp, T)>,
 ) -> Vec<Last<'a, T>> {
-    let found = all.iter().filter_map(|(id, (time, election))| {
+    let elections = by_topic.iter().filter_map(|(id, (time, election))| {
         let topic = subject.image().topic_by_id(*id)?;
-        let is_other = matches!(subject.scope, Scope::Topic(only) if only != topic.name());
-        (!is_other && age_ms(*time, subject.as_of) < LOSS_MS).then_some(Last {
+        let is_out_of_scope = matches!(subject.scope, Scope::Topic(only) if only != topic.name());
+        (!is_out_of_scope && age_ms(*time, subject.as_of) < LOSS_MS).then_some(Last {
             topic,
             time: *time,
             election,
         })
     });
-    let mut found = Vec::from_iter(found);
-    found.sort_unstable_by_key(|last| (Reverse(last.time), last.topic.name()));
-    found
+
+    let mut elections = Vec::from_iter(elections);
+    elections.sort_unstable_by_key(|latest| (Reverse(latest.time), latest.topic.name()));
+    elections
 }
 
+/// Adds the topics of these elections to the finding, and the time of the newest election.
 pub(super) fn with_topics<T>(
     subject: &Subject<'_>,
-    found: &[Last<'_, T>],
+    elections: &[Last<'_, T>],
     finding: Finding,
 ) -> Finding {
-    let topics = found.iter().take(subject.listed_max());
+    let topics = elections.iter().take(subject.listed_max());
     Finding {
-        since: found.first().map(|last| Since::exactly(last.time)),
-        topics: topics.map(|last| last.topic.shared_name()).collect(),
+        since: elections.first().map(|latest| Since::exactly(latest.time)),
+        topics: topics.map(|latest| latest.topic.shared_name()).collect(),
         ..finding
     }
 }
 
 /// What a loss in these elections means for applications, as further sentences.
-pub(super) fn effect_on_applications<T>(found: &[Last<'_, T>]) -> String {
-    applications::after_loss(found.iter().map(|last| last.topic.name()))
+pub(super) fn effect_on_applications<T>(elections: &[Last<'_, T>]) -> String {
+    applications::after_loss(elections.iter().map(|latest| latest.topic.name()))
 }
 
+/// Reports the unclean elections of the last 24 hours.
 pub(super) fn unclean(subject: &Subject<'_>) -> Option<Finding> {
-    let found = recent(subject, &subject.timeline.unclean);
-    let last = found.first()?;
-    let (topic, index) = (last.topic.name(), last.election);
+    let elections = recent(subject, &subject.timeline.unclean);
+    let latest = elections.first()?;
+
+    let topic = latest.topic.name();
+    let index = latest.election;
     let outcome = subject
         .timeline
         .endings
-        .outcome(last.topic.id(), *index, last.time);
+        .outcome(latest.topic.id(), *index, latest.time);
     let ends_with_since = outcome.is_none();
     let outcome = outcome.map_or_else(String::new, |clause| format!(", in which {clause}"));
     let text = format!(
         "{} had an unclean election, which can lose acknowledged messages; the latest was for \
          {topic}-{index} at {}{outcome}.",
-        count(found.len(), "topic"),
-        clock(last.time, subject.now)
+        count(elections.len(), "topic"),
+        clock(latest.time, subject.now)
     );
+
     let advice = format!(
         "`kraftd history --topic {topic}` lists the elections. Re-electing the last in-sync \
          replica after its crash also counts as unclean. Tell the owners of the topics.{}",
-        effect_on_applications(&found)
+        effect_on_applications(&elections)
     );
+
     let finding = Finding {
         ends_with_since,
         ..Finding::advice(Check::RecentUncleanElection, text, &advice)
     };
-    Some(with_topics(subject, &found, finding))
+    Some(with_topics(subject, &elections, finding))
 }
 
-/// The evidence that the broker of a changed replica has lost a log directory.
+/// The evidence that the broker of a replica with a changed directory id has lost a log directory.
 fn directory_loss(
     subject: &Subject<'_>,
-    last: &Last<'_, DirectoryChange>,
+    latest: &Last<'_, DirectoryChange>,
 ) -> Option<DirectoryLoss> {
-    let change = *last.election;
-    let partition = last.topic.partition(PartitionId(change.partition))?;
+    let change = *latest.election;
+    let partition = latest.topic.partition(PartitionId(change.partition))?;
     let brokers = partition.replicas().iter();
     brokers
         .filter_map(|broker| subject.timeline.directory_loss(*broker, change))
         .min()
 }
 
+/// Reports the partitions whose only replica has started in another log directory in the last 24
+/// hours.
 pub(super) fn emptied(subject: &Subject<'_>) -> Option<Finding> {
-    let mut found = recent(subject, &subject.timeline.directory_changes);
-    found.retain(|last| directory_loss(subject, last).is_some());
+    let mut elections = recent(subject, &subject.timeline.directory_changes);
+    elections.retain(|latest| directory_loss(subject, latest).is_some());
 
-    let last = found.first()?;
-    let topic = last.topic.name();
-    let started = match directory_loss(subject, last)? {
+    let latest = elections.first()?;
+    let topic = latest.topic.name();
+    let started = match directory_loss(subject, latest)? {
         DirectoryLoss::Observed => "started",
         DirectoryLoss::Possible => "may have started",
     };
@@ -119,50 +130,57 @@ pub(super) fn emptied(subject: &Subject<'_>) -> Option<Finding> {
         "{} had a partition whose only replica {started} in another log directory; the latest was \
          {topic}-{} at {}. Unless its segments were copied there, such a partition has lost all \
          messages.",
-        count(found.len(), "topic"),
-        last.election.partition,
-        clock(last.time, subject.now)
+        count(elections.len(), "topic"),
+        latest.election.partition,
+        clock(latest.time, subject.now)
     );
+
     let advice = format!(
         "`kraftd history --topic {topic}` lists the partitions. If their offsets begin at 0 again, \
          keep the old volume, which has the only copy, and tell the owners of the topics.{}",
-        effect_on_applications(&found)
+        effect_on_applications(&elections)
     );
     let finding = Finding::advice(Check::PartitionEmptied, text, &advice);
-    Some(with_topics(subject, &found, finding))
+    Some(with_topics(subject, &elections, finding))
 }
 
+/// Reports the elections of the last 24 hours in which kraftd chose a more complete replica than
+/// Kafka would have.
 pub(super) fn rescued(subject: &Subject<'_>) -> Option<Finding> {
-    let found = recent(subject, &subject.timeline.rescues);
-    let last = found.first()?;
-    let (topic, rescue) = (last.topic.name(), last.election);
+    let elections = recent(subject, &subject.timeline.rescues);
+    let latest = elections.first()?;
+
+    let topic = latest.topic.name();
+    let rescue = latest.election;
     let text = format!(
         "In {}, kraftd elected a more complete replica, and so kept messages that Kafka's election \
          would have erased; the latest was {topic}-{} at {}: {}.",
-        count(found.len(), "topic"),
+        count(elections.len(), "topic"),
         rescue.partition,
-        clock(last.time, subject.now),
+        clock(latest.time, subject.now),
         rescue.ends()
     );
+
     let cause = match rescue.proof {
         Proof::Contains => "was shorter, as after a power cut or with a write in flight",
         Proof::Outdated => "was outdated",
     };
-    let consequence = match found.iter().any(|one| one.election.is_unclean) {
-        true => {
-            " Some of these elections were unclean, so they may still have lost messages: tell the \
-             owners of the topics."
-        }
-        false => "",
+    let has_unclean = elections.iter().any(|latest| latest.election.is_unclean);
+    let consequence = if has_unclean {
+        " Some of these elections were unclean, so they may still have lost messages: tell the \
+         owners of the topics."
+    } else {
+        ""
     };
-    let unclean = found.iter().filter(|one| one.election.is_unclean);
-    let applications = applications::after_loss(unclean.map(|one| one.topic.name()));
+    let unclean = elections.iter().filter(|latest| latest.election.is_unclean);
+    let applications = applications::after_loss(unclean.map(|latest| latest.topic.name()));
     let advice = format!(
         "`kraftd history --topic {topic}` lists the elections. Kafka would have elected broker {}, \
          whose log {cause}. kraftd cannot keep a message that none of the responding replicas \
          had.{consequence}{applications}",
         rescue.choice.broker
     );
+
     let finding = Finding::advice(Check::RecentRescue, text, &advice);
-    Some(with_topics(subject, &found, finding))
+    Some(with_topics(subject, &elections, finding))
 }

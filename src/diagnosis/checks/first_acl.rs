@@ -11,12 +11,14 @@ use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::Finding;
 use crate::protections::rights::is_unlisted;
 
+/// Reports the brokers that the controller authorizes only because the cluster resource has no ACL.
 pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
     let notes = subject.notes(NoteKind::NoSuperUser);
     let brokers = Vec::from_iter(notes.clone().map(|noted| noted.broker.0));
     if brokers.is_empty() || !is_unlisted(subject.image().acls(), Resource::Cluster) {
         return None;
     }
+
     let principals = BTreeSet::from_iter(notes.map(|noted| noted.note.to_string()));
     let text = format!(
         "{} access to the controller only through allow.everyone.if.no.acl.found=true, so the \

@@ -10,14 +10,16 @@ use crate::facts::source::SourceKind;
 use crate::facts::subject::Subject;
 use crate::finding::{Finding, Severity};
 
-/// The default size of a segment. A large volume with more space than this stops no node.
-const FREE_MIN: i64 = 1 << 30;
+/// A volume with this many free bytes stops no node, whatever its usage in percent. It is the
+/// default size of a log segment.
+const FREE_BYTES_MIN: i64 = 1 << 30;
 
 const ADVICE: &str = "A controller stops if it cannot write, and a broker takes the directory \
     offline or stops. Enlarge the volume, or move other files away, and then restart the node. Do \
     not delete segments or snapshots. See docs/guide/emergencies.md#full-disk.";
 
-/// `None` unless the metadata comes from such a directory.
+/// Reports a full volume under the log directory from which the metadata was read. Returns `None`
+/// if the metadata has another source.
 pub(super) fn of_source(subject: &Subject<'_>) -> Option<Finding> {
     let SourceKind::Files { volume, .. } = subject.facts.source.kind else {
         return None;
@@ -25,14 +27,14 @@ pub(super) fn of_source(subject: &Subject<'_>) -> Option<Finding> {
     finding(volume?)
 }
 
-/// `None` if the volume has space.
+/// Reports a full volume. Returns `None` if the volume has enough space.
 pub fn finding(Volume { total, free }: Volume) -> Option<Finding> {
     let disk = Disk {
         total,
         free,
         ..Disk::default()
     };
-    if disk.percent() < FULL_PERCENT || free >= FREE_MIN {
+    if disk.percent() < FULL_PERCENT || free >= FREE_BYTES_MIN {
         return None;
     }
 

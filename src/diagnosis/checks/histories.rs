@@ -1,4 +1,4 @@
-//! The finding of voters with two histories.
+//! The findings for voters with conflicting metadata logs.
 
 use kraftd_core::types::conflict::{Choice, HaltScope, HistoryConflict};
 use kraftd_core::types::format::{count, number};
@@ -8,33 +8,37 @@ use super::table::Check;
 use crate::finding::{Finding, Severity};
 use crate::remedies::Action;
 
-/// What a voter reports of its history.
+/// What a voter on one side of the conflict reports of its metadata log.
 #[derive(Clone, Copy, Debug)]
 pub struct Side {
     pub log_end: Offset,
+    /// The number of topics in that log, if the voter reports it.
     pub topics: Option<usize>,
 }
 
-/// The voter `id` has a mark that the others do not adopt. Java adopts no mark and no choice.
+/// Reports voter `id`, which has halted for a conflict while the other voters go on. Returns `None`
+/// if the whole quorum halts. That cannot happen with a Java voter, which adopts neither the
+/// conflict nor the operator's choice.
 pub fn stopped_voter(
-    split: HistoryConflict,
+    conflict: HistoryConflict,
     id: NodeId,
     topics: Option<usize>,
     has_java_voter: bool,
 ) -> Option<Finding> {
-    let give_up = "To discard this log while the other voters have a leader, stop the voter, move \
-                   its __cluster_metadata-0 away, and start it. If they have no leader, see \
-                   docs/recovery.md#conflicting-metadata-logs.";
-    let choice = format!(
+    let discard_advice = "To discard this log while the other voters have a leader, stop the \
+                          voter, move its __cluster_metadata-0 away, and start it. If they have \
+                          no leader, see docs/recovery.md#conflicting-metadata-logs.";
+    let keep_or_discard_advice = format!(
         "Run `kraftd diff DIR DIR` against the leader and a broker to see what only this log has. \
          To keep it, follow \"Lost majority\" in docs/guide/emergencies.md with this directory as \
-         the source; the leader's metadata log is then lost. {give_up}"
+         the source; the leader's metadata log is then lost. {discard_advice}"
     );
-    let advice = match split.halt_scope {
+
+    let advice = match conflict.halt_scope {
         HaltScope::Quorum if has_java_voter => format!(
             "Java controllers do not stop for such a conflict. Restart no broker now: a broker \
              that starts renames the partitions that the leader lacks to *-stray, and this log may \
-             be the only copy of their metadata. {choice}"
+             be the only copy of their metadata. {keep_or_discard_advice}"
         ),
         HaltScope::Quorum => return None,
         HaltScope::Undecided => {
@@ -42,17 +46,18 @@ pub fn stopped_voter(
         }
         HaltScope::Voter if topics == Some(0) => format!(
             "This log assigns no replicas to any broker, so the other voters continue. `kraftd \
-             diff DIR DIR` shows what else this log has. {give_up}"
+             diff DIR DIR` shows what else this log has. {discard_advice}"
         ),
         HaltScope::Voter => format!(
             "The brokers in this log have since started with the leader's metadata, so the other \
              voters continue. A broker that starts renames the partitions that the leader lacks to \
-             *-stray, and this log may be the only copy of their metadata. {choice}"
+             *-stray, and this log may be the only copy of their metadata. {keep_or_discard_advice}"
         ),
     };
+
     let topics = topics.map(|topics| format!(" with {}", count(topics, "topic")));
     let topics = topics.unwrap_or_default();
-    let text = format!("{split}. Voter {id} no longer votes, and keeps its log{topics}.");
+    let text = format!("{conflict}. Voter {id} no longer votes, and keeps its log{topics}.");
     Some(Finding::new(
         Check::TwoHistories,
         Severity::Degraded,
@@ -61,35 +66,43 @@ pub fn stopped_voter(
     ))
 }
 
-/// Once a voter has a choice in its mark, only that choice remains.
-pub fn finding(split: HistoryConflict, side: impl Fn(NodeId) -> Option<Side>) -> Finding {
-    let [first, second] = split.sides.map(|id| match side(id) {
+/// The finding for a quorum that has halted, with the choices of the log to keep. `side_of` looks
+/// up what a voter reports.
+pub fn finding(conflict: HistoryConflict, side_of: impl Fn(NodeId) -> Option<Side>) -> Finding {
+    let [first_side, second_side] = conflict.sides.map(|id| match side_of(id) {
         Some(Side { log_end, topics }) => {
-            let topics = topics.map(|it| format!("{} and ", count(it, "topic")));
-            let (topics, end) = (topics.unwrap_or_default(), number(log_end));
+            let topics = topics.map(|topics| format!("{} and ", count(topics, "topic")));
+            let topics = topics.unwrap_or_default();
+            let end = number(log_end);
             format!("Voter {id} has {topics}a log up to offset {end}.")
         }
         None => format!("For voter {id}, run `kraftd state` on its directory."),
     });
-    let start = match split.kept {
+
+    let opening = match conflict.kept {
         Some(id) => format!("Only some voters were restarted with --keep-history for voter {id}."),
         None => "Choose the voter whose metadata log to keep; the other log is lost. The longer \
                  log may have less metadata: compare them with `kraftd diff DIR DIR`."
             .to_owned(),
     };
     let advice = format!(
-        "{start} First stop each broker that follows the log to be discarded. Such a broker loses \
-         the partitions that the chosen log lacks: see docs/recovery.md#conflicting-metadata-logs. \
-         Then, if all voters run kraftd, restart each one with the same value in {} or in the \
-         option below. Like --accept-lost-log, that choice also loses the metadata that only \
-         unresponsive controllers have. The value begins with the id of the chosen voter:",
+        "{opening} First stop each broker that follows the log to be discarded. Such a broker \
+         loses the partitions that the chosen log lacks: see \
+         docs/recovery.md#conflicting-metadata-logs. Then, if all voters run kraftd, restart each \
+         one with the same value in {} or in the option below. Like --accept-lost-log, that choice \
+         also loses the metadata that only unresponsive controllers have. The value begins with \
+         the id of the chosen voter:",
         Choice::VARIABLE
     );
-    let choices = split.choices().into_iter();
-    let choices = choices.filter(|it| split.kept.is_none_or(|id| id == it.node));
-    let text = format!("{split}. {first} {second}");
+
+    // Once a voter was restarted with a choice, only that choice remains.
+    let choices = conflict.choices().into_iter();
+    let choices = choices.filter(|choice| conflict.kept.is_none_or(|id| id == choice.node));
+    let text = format!("{conflict}. {first_side} {second_side}");
     Finding {
-        remedies: choices.map(|it| Action::KeepHistory(it).into()).collect(),
+        remedies: choices
+            .map(|choice| Action::KeepHistory(choice).into())
+            .collect(),
         ..Finding::new(Check::TwoHistories, Severity::Critical, text, &advice)
     }
 }

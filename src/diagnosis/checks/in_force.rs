@@ -1,4 +1,4 @@
-//! Settings that a broker applies although the metadata log has others.
+//! Brokers whose effective configs differ from those in the metadata log.
 //!
 //! No command here erases messages, even if the operator stops after the first one. A config whose
 //! correction could do that gets a warning instead, and the operator decides.
@@ -18,8 +18,8 @@ use crate::facts::survey::Scope;
 use crate::finding::Finding;
 use crate::remedies::{Action, Remedy, retention};
 
-/// A broker lets one change at most double or halve these numbers.
-const THREADS: [&str; 10] = [
+/// The thread counts that a broker lets one dynamic change at most double or halve.
+const THREAD_COUNT_CONFIGS: [&str; 10] = [
     "background.threads",
     "log.cleaner.threads",
     "num.io.threads",
@@ -32,63 +32,74 @@ const THREADS: [&str; 10] = [
     "remote.log.reader.threads",
 ];
 
-/// The differences in one config of a topic.
-type ByBroker<'a> = BTreeMap<i32, &'a Difference>;
+/// How one config of a topic differs at each broker, by broker id.
+type DifferenceByBroker<'a> = BTreeMap<i32, &'a Difference>;
 
-/// One finding for each topic, and for each broker with settings of its own that differ.
+/// Returns one finding for each broker whose broker configs differ, and one for each topic whose
+/// configs differ at some broker.
 pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
-    let (mut found, mut topics) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+    let mut findings = Vec::new();
+    let mut by_topic = BTreeMap::<_, Vec<_>>::new();
     for (&id, facts) in &subject.facts.brokers {
-        let is_active = subject
-            .image()
-            .broker(NodeId(id))
-            .is_some_and(|own| own.is_active());
-        let all = facts.in_force.value().into_iter().flatten();
-        let current = all.filter(|own| is_active && own.holds(subject, id));
-        let (of_broker, of_topics): (Vec<_>, Vec<_>) =
-            current.partition(|own| own.topic.is_empty());
-        if !of_broker.is_empty() && subject.concerns(&[id]) {
-            found.push(broker_finding(subject, id, of_broker));
+        let registration = subject.image().broker(NodeId(id));
+        if !registration.is_some_and(|broker| broker.is_active()) {
+            continue;
         }
-        for own in of_topics {
-            topics.entry(&*own.topic).or_default().push((id, own));
+
+        // The metadata may have changed since the broker reported its configs.
+        let measured = facts.in_force.value().into_iter().flatten();
+        let current = measured.filter(|difference| difference.holds(subject, id));
+        let (of_broker, of_topics): (Vec<_>, Vec<_>) =
+            current.partition(|difference| difference.topic.is_empty());
+
+        if !of_broker.is_empty() && subject.concerns(&[id]) {
+            findings.push(broker_finding(subject, id, of_broker));
+        }
+        for difference in of_topics {
+            by_topic
+                .entry(&*difference.topic)
+                .or_default()
+                .push((id, difference));
         }
     }
-    topics.retain(|name, all| match subject.scope {
+
+    by_topic.retain(|name, differences| match subject.scope {
         Scope::Cluster => true,
         Scope::Topic(only) => *name == only,
-        Scope::Broker(only) => all.iter().any(|(id, _)| *id == only),
+        Scope::Broker(only) => differences.iter().any(|(id, _)| *id == only),
     });
-    for (name, all) in topics {
-        found.push(topic_finding(subject.image(), name, &all));
+    for (name, differences) in by_topic {
+        findings.push(topic_finding(subject.image(), name, &differences));
     }
-    found
+    findings
 }
 
 impl Difference {
     /// What the broker applies now, and what it will apply once it agrees with the metadata.
-    fn change(&self) -> [Option<&str>; 2] {
+    fn before_and_after(&self) -> [Option<&str>; 2] {
         [&self.in_force, &self.logged].map(|value| match value.as_str() {
             "" => self.default.as_deref(),
             value => Some(value),
         })
     }
 
-    /// Whether only the operator can tell if the topic's messages may follow the metadata.
+    /// Whether applying the value in the metadata could delete messages, so that only the operator
+    /// can decide on it.
     fn needs_decision(&self) -> bool {
-        let [before, after] = self.change();
+        let [before, after] = self.before_and_after();
         retention::is_cleanup_policy(&self.key) || retention::may_erase(&self.key, before, after)
     }
 }
 
-/// Why no command corrects these configs. Empty without any.
-fn warning(undecided: &[&Difference]) -> String {
+/// The sentence that says why no command corrects these configs. Empty if there are none.
+fn deletion_warning(undecided: &[&Difference]) -> String {
     if undecided.is_empty() {
         return String::new();
     }
-    let changes = undecided.iter().take(EXAMPLES_MAX).map(|own| {
-        let key = quote(&own.key);
-        match own.change() {
+
+    let changes = undecided.iter().take(EXAMPLES_MAX).map(|difference| {
+        let key = quote(&difference.key);
+        match difference.before_and_after() {
             [_, Some(after)] => format!("{key} would become {}", quote(after)),
             [_, None] => format!("the default of {key} is unknown"),
         }
@@ -99,55 +110,73 @@ fn warning(undecided: &[&Difference]) -> String {
     )
 }
 
-fn clauses(all: &[&Difference]) -> String {
-    let shown = |value: &str| match value {
+/// Lists the first differences as clauses, such as `retention.ms is 1000 instead of none`.
+fn describe_differences(differences: &[&Difference]) -> String {
+    let display_value = |value: &str| match value {
         "" => "none".to_owned(),
         _ => quote(value),
     };
-    let texts = all.iter().take(EXAMPLES_MAX).map(|own| {
-        let (key, in_force, logged) = (quote(&own.key), shown(&own.in_force), shown(&own.logged));
+    let clauses = differences.iter().take(EXAMPLES_MAX).map(|difference| {
+        let key = quote(&difference.key);
+        let in_force = display_value(&difference.in_force);
+        let logged = display_value(&difference.logged);
         format!("{key} is {in_force} instead of {logged}")
     });
-    let more = if all.len() > EXAMPLES_MAX {
+    let more = if differences.len() > EXAMPLES_MAX {
         "; and more"
     } else {
         ""
     };
-    Vec::from_iter(texts).join("; ") + more
+    Vec::from_iter(clauses).join("; ") + more
 }
 
-fn topic_finding(image: &Image, topic: &str, all: &[(i32, &Difference)]) -> Finding {
-    let mut brokers = Vec::from_iter(all.iter().map(|(id, _)| *id));
+/// Builds the finding for one topic. `differences` has each difference with the id of its broker.
+fn topic_finding(image: &Image, topic: &str, differences: &[(i32, &Difference)]) -> Finding {
+    let mut brokers = Vec::from_iter(differences.iter().map(|(id, _)| *id));
     brokers.dedup();
-    let examples_by_key = BTreeMap::from_iter(all.iter().map(|(_, own)| (&own.key, *own)));
-    let differences = Vec::from_iter(examples_by_key.into_values());
+    let examples_by_key = BTreeMap::from_iter(
+        differences
+            .iter()
+            .map(|(_, difference)| (&difference.key, *difference)),
+    );
+    let one_per_key = Vec::from_iter(examples_by_key.into_values());
     let text = format!(
         "{} {} {} configs to topic {} that differ from the metadata: {}.",
         form(brokers.len(), "Broker", "Brokers"),
         examples(&brokers, brokers.len()),
         form(brokers.len(), "applies", "apply"),
         quote(topic),
-        clauses(&differences)
+        describe_differences(&one_per_key)
     );
 
-    let mut by_key = BTreeMap::<&str, ByBroker<'_>>::new();
-    for (id, own) in all.iter().filter(|(_, own)| own.logged.is_empty()) {
-        by_key.entry(&own.key).or_default().insert(*id, own);
+    // A config that the metadata lacks can be inherited from a deleted topic with the same name.
+    let mut inherited_by_key = BTreeMap::<&str, DifferenceByBroker<'_>>::new();
+    for (id, difference) in differences
+        .iter()
+        .filter(|(_, difference)| difference.logged.is_empty())
+    {
+        inherited_by_key
+            .entry(&difference.key)
+            .or_default()
+            .insert(*id, difference);
     }
-    let replicas = brokers_of(image, topic);
-    let mut interim = Vec::new();
+
+    // An inherited config gets commands only if its removal is known to delete no messages.
+    let replicas = brokers_with_replicas(image, topic);
+    let mut interim_values = Vec::new();
     let mut undecided = Vec::new();
-    for (key, inherited) in &by_key {
-        let is_open = |own: &&&Difference| own.default.is_none() || own.needs_decision();
-        match inherited.values().find(is_open) {
-            Some(own) => undecided.push(*own),
-            None => interim.extend(
-                interim_value(key, inherited, &replicas).map(|value| ((*key).to_owned(), value)),
-            ),
+    for (key, inherited) in &inherited_by_key {
+        let mut at_brokers = inherited.values().copied();
+        let risky = at_brokers
+            .find(|difference| difference.default.is_none() || difference.needs_decision());
+        if let Some(difference) = risky {
+            undecided.push(difference);
+        } else if let Some(value) = interim_value(key, inherited, &replicas) {
+            interim_values.push(((*key).to_owned(), value));
         }
     }
 
-    let mut advice = if by_key.is_empty() {
+    let mut advice = if inherited_by_key.is_empty() {
         "With kafka-configs.sh, set the config to a temporary value that retains at least as many \
          messages, and then to the intended value."
     } else {
@@ -155,18 +184,18 @@ fn topic_finding(image: &Image, topic: &str, all: &[(i32, &Difference)]) -> Find
          short retention then deletes messages."
     }
     .to_owned();
-    advice += &warning(&undecided);
+    advice += &deletion_warning(&undecided);
     if !undecided.is_empty() {
         advice += " See docs/guide/inherited-configs.md#remove-an-inherited-config.";
     }
 
     // The controller ignores the removal of a config that it lacks, so the config is set first.
     let mut remedies = Vec::new();
-    if !interim.is_empty() {
+    if !interim_values.is_empty() {
         advice += " These commands set the configs for a moment, and then remove them:";
         let resource = ConfigResource::topic(topic);
-        let keys = Vec::from_iter(interim.iter().map(|(key, _)| key.clone()));
-        remedies.push(Action::SetConfigs(resource.clone(), interim).into());
+        let keys = Vec::from_iter(interim_values.iter().map(|(key, _)| key.clone()));
+        remedies.push(Action::SetConfigs(resource.clone(), interim_values).into());
         remedies.push(Action::DeleteConfigs(resource, keys).into());
     }
 
@@ -179,22 +208,30 @@ fn topic_finding(image: &Image, topic: &str, all: &[(i32, &Difference)]) -> Find
 }
 
 /// The brokers with a replica of the topic.
-fn brokers_of(image: &Image, topic: &str) -> BTreeSet<i32> {
+fn brokers_with_replicas(image: &Image, topic: &str) -> BTreeSet<i32> {
     let topic = image.topic_by_name(topic);
     let partitions = topic.iter().flat_map(|topic| topic.partitions());
     let replicas = partitions.flat_map(|(_, state)| state.replicas().to_vec());
     replicas.collect()
 }
 
-/// The value that a topic has between the two commands. All of its `replicas` apply it, and
-/// `inherited` has the defaults of only those that differ.
-fn interim_value(key: &str, inherited: &ByBroker<'_>, replicas: &BTreeSet<i32>) -> Option<String> {
-    // The line in a broker's file has no effect, but the controller would follow the topic's value.
+/// The value that a topic has between the command that sets an inherited config and the one that
+/// removes it. All brokers in `replicas` apply that value, but `inherited` has the defaults of only
+/// those that differ.
+fn interim_value(
+    key: &str,
+    inherited: &DifferenceByBroker<'_>,
+    replicas: &BTreeSet<i32>,
+) -> Option<String> {
+    // A broker's value of this config has no effect, but the controller would follow the topic's
+    // value.
     if key == UNCLEAN {
         return Some("false".to_owned());
     }
 
-    let mut defaults = inherited.values().filter_map(|own| own.default.clone());
+    let mut defaults = inherited
+        .values()
+        .filter_map(|difference| difference.default.clone());
     let has_all_defaults = replicas.iter().all(|id| inherited.contains_key(id));
     match retention::unlimited_value(key) {
         None => defaults.next(),
@@ -204,39 +241,47 @@ fn interim_value(key: &str, inherited: &ByBroker<'_>, replicas: &BTreeSet<i32>) 
     }
 }
 
-/// The largest step towards a number of threads that the broker has refused.
-fn step(own: &Difference) -> Option<u32> {
-    let now: u32 = own.in_force.parse().ok()?;
-    let wanted: u32 = own.logged.parse().ok()?;
-    let step = wanted.clamp(now / 2, now.saturating_mul(2));
-    (THREADS.contains(&&*own.key) && step != wanted).then_some(step)
+/// The furthest that one change can take a thread count towards the value that the broker has
+/// refused. `None` for other configs, and if one change is enough.
+fn next_thread_count(difference: &Difference) -> Option<u32> {
+    let current: u32 = difference.in_force.parse().ok()?;
+    let wanted: u32 = difference.logged.parse().ok()?;
+    let reachable = wanted.clamp(current / 2, current.saturating_mul(2));
+    (THREAD_COUNT_CONFIGS.contains(&&*difference.key) && reachable != wanted).then_some(reachable)
 }
 
-/// The resource from which the metadata has removed a config that the broker still has there.
-fn removed_from(image: &Image, id: i32, own: &Difference) -> Option<ConfigResource> {
-    let resource = match own.source? {
+/// If the broker still applies a dynamic config that the metadata has removed, returns the resource
+/// from which it was removed.
+fn removed_from(image: &Image, id: i32, difference: &Difference) -> Option<ConfigResource> {
+    let resource = match difference.source? {
         Place::Broker => ConfigResource::broker(NodeId(id)),
         Place::Cluster => ConfigResource::all_brokers(),
         Place::Topic | Place::File | Place::Default => return None,
     };
-    let logged = image.config(&resource).and_then(|all| all.get(&own.key));
+    let logged = image
+        .config(&resource)
+        .and_then(|configs| configs.get(&difference.key));
     logged.is_none().then_some(resource)
 }
 
-fn broker_finding(subject: &Subject<'_>, id: i32, mut all: Vec<&Difference>) -> Finding {
+/// Builds the finding for the broker configs that differ at broker `id`.
+fn broker_finding(subject: &Subject<'_>, id: i32, mut differences: Vec<&Difference>) -> Finding {
     let image = subject.image();
-    all.sort_by_key(|own| step(own).is_none());
+    // The text shows only the first differences, so the refused thread counts go first.
+    differences.sort_by_key(|difference| next_thread_count(difference).is_none());
     let text = format!(
         "Broker {id} applies configs that differ from the metadata: {}.",
-        clauses(&all)
+        describe_differences(&differences)
     );
 
     // A broker that refuses its configs refuses a removal too, so the refusal comes first.
-    let has_refused = all.iter().any(|own| removed_from(image, id, own).is_none());
+    let has_refused = differences
+        .iter()
+        .any(|difference| removed_from(image, id, difference).is_none());
     let (advice, remedies) = if has_refused {
-        fix_refusal(id, &all)
+        advice_for_rejected_configs(id, &differences)
     } else {
-        remove_again(subject, id, &all)
+        advice_for_removed_configs(subject, id, &differences)
     };
     Finding {
         brokers: vec![id],
@@ -245,18 +290,27 @@ fn broker_finding(subject: &Subject<'_>, id: i32, mut all: Vec<&Difference>) -> 
     }
 }
 
-fn fix_refusal(id: i32, all: &[&Difference]) -> (String, Vec<Remedy>) {
+/// The advice and the remedies for a broker that has rejected its dynamic configs.
+fn advice_for_rejected_configs(id: i32, differences: &[&Difference]) -> (String, Vec<Remedy>) {
     let mut advice = "A broker that rejects one dynamic config applies none of them, so the \
                       retention in its server.properties can delete messages."
         .to_owned();
 
-    // The end of the refusal applies all of these configs.
-    let undecided = Vec::from_iter(all.iter().copied().filter(|own| own.needs_decision()));
-    advice += &warning(&undecided);
+    // Once the broker accepts its configs, it applies all of them at once.
+    let undecided = Vec::from_iter(
+        differences
+            .iter()
+            .copied()
+            .filter(|difference| difference.needs_decision()),
+    );
+    advice += &deletion_warning(&undecided);
 
-    let steps = all
-        .iter()
-        .filter_map(|own| Some((own.key.clone(), step(own)?.to_string())));
+    let steps = differences.iter().filter_map(|difference| {
+        Some((
+            difference.key.clone(),
+            next_thread_count(difference)?.to_string(),
+        ))
+    });
     let steps = Vec::from_iter(steps);
     if steps.is_empty() {
         advice += " The broker's log names the rejected config: search for \"Error updating\" or \
@@ -275,26 +329,37 @@ fn fix_refusal(id: i32, all: &[&Difference]) -> (String, Vec<Remedy>) {
         return (advice + ".", Vec::new());
     }
 
-    // The broker validates all of its configs for each request, so it refuses one step alone.
+    // The broker validates all of its configs for each request, so it would refuse a step in only
+    // one of the thread counts.
     let action = Action::SetConfigs(ConfigResource::broker(NodeId(id)), steps);
     (advice + ":", vec![action.into()])
 }
 
-/// Since Kafka 4.1, a broker starts with the dynamic configs of its newest snapshot. It misses a
-/// later removal if that has left the broker or the cluster without any dynamic config.
-fn remove_again(subject: &Subject<'_>, id: i32, all: &[&Difference]) -> (String, Vec<Remedy>) {
+/// The advice and the remedies for a broker that applies removed configs. Since Kafka 4.1, a broker
+/// starts with the dynamic configs of its newest snapshot. It misses a later removal if that has
+/// left the broker or the cluster without any dynamic config.
+fn advice_for_removed_configs(
+    subject: &Subject<'_>,
+    id: i32,
+    differences: &[&Difference],
+) -> (String, Vec<Remedy>) {
     let image = subject.image();
-    let (undecided, harmless): (Vec<_>, Vec<_>) = all.iter().partition(|own| own.needs_decision());
+    let (undecided, harmless): (Vec<_>, Vec<_>) = differences
+        .iter()
+        .partition(|difference| difference.needs_decision());
     let mut advice = "When a broker restarts, it can reload a deleted dynamic config from its \
                       metadata snapshot. Delete the configs named above again with \
                       kafka-configs.sh --delete-config."
         .to_owned();
-    advice += &warning(&undecided);
+    advice += &deletion_warning(&undecided);
 
-    let mut keys = BTreeMap::<ConfigResource, Vec<String>>::new();
-    for own in harmless {
-        if let Some(resource) = removed_from(image, id, own) {
-            keys.entry(resource).or_default().push(own.key.clone());
+    let mut keys_by_resource = BTreeMap::<ConfigResource, Vec<String>>::new();
+    for difference in harmless {
+        if let Some(resource) = removed_from(image, id, difference) {
+            keys_by_resource
+                .entry(resource)
+                .or_default()
+                .push(difference.key.clone());
         }
     }
 
@@ -302,14 +367,16 @@ fn remove_again(subject: &Subject<'_>, id: i32, all: &[&Difference]) -> (String,
     // would also remove the configs that need a decision, and a cluster-wide one at every broker.
     for (&broker, facts) in &subject.facts.brokers {
         let differences = facts.in_force.value().into_iter().flatten();
-        for own in differences.filter(|own| own.topic.is_empty() && own.needs_decision()) {
-            if let Some(resource) = removed_from(image, broker, own) {
-                keys.remove(&resource);
+        for difference in differences
+            .filter(|difference| difference.topic.is_empty() && difference.needs_decision())
+        {
+            if let Some(resource) = removed_from(image, broker, difference) {
+                keys_by_resource.remove(&resource);
             }
         }
     }
 
-    let removals = keys
+    let removals = keys_by_resource
         .into_iter()
         .map(|(resource, keys)| Action::DeleteConfigs(resource, keys));
     (advice, removals.map(Remedy::from).collect())

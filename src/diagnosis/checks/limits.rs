@@ -1,9 +1,9 @@
-//! Settings of the brokers with which clients cannot work, now or after an upgrade of Kafka.
-//! `topics.rs` reports the same for the settings of single topics.
+//! Broker configs with which clients cannot work, at present or after an upgrade of Kafka.
+//! `topics.rs` reports the same for topic configs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd_core::image::ConfigResource;
+use kraftd_core::image::{ConfigResource, Image};
 use kraftd_core::keys::BROKER;
 use kraftd_core::types::format::count;
 use kraftd_core::types::quote;
@@ -24,75 +24,114 @@ const SHARES_TOPIC: &str = "__share_group_state";
 const SHARE_VERSION: &str = "share.version";
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    let impossible = |check, what, topic, key| impossible_topic(subject, check, what, topic, key);
-    let other = Check::InternalTopicImpossible;
-    let has_shares = subject.image().features().level(SHARE_VERSION) > 0;
-    let topics = [
-        impossible(
-            Check::GroupsImpossible,
-            "consumer group",
-            OFFSETS_TOPIC,
-            OFFSETS_REPLICAS,
-        ),
-        impossible(other, "transaction", TRANSACTIONS, TRANSACTIONS_REPLICAS),
-        impossible(other, "share group", SHARES_TOPIC, SHARES_REPLICAS).filter(|_| has_shares),
-    ];
-    let found = topics.into_iter().flatten();
-    found
+    let consumer_groups = impossible_topic(
+        subject,
+        Check::GroupsImpossible,
+        "consumer group",
+        OFFSETS_TOPIC,
+        OFFSETS_REPLICAS,
+    );
+
+    // Nearly every cluster has consumer groups, but many have no transactions or share groups. So
+    // their topics are only advice.
+    let check = Check::InternalTopicImpossible;
+    let transactions = impossible_topic(
+        subject,
+        check,
+        "transaction",
+        TRANSACTIONS,
+        TRANSACTIONS_REPLICAS,
+    );
+    let share_groups = if subject.image().features().level(SHARE_VERSION) > 0 {
+        impossible_topic(subject, check, "share group", SHARES_TOPIC, SHARES_REPLICAS)
+    } else {
+        None
+    };
+
+    [consumer_groups, transactions, share_groups]
+        .into_iter()
+        .flatten()
         .chain(small_limit(subject))
         .chain(refused_value(subject))
 }
 
-/// Brokers create such a topic for the first client that needs it. Nearly every cluster has
-/// consumer groups, but many have no transactions.
+/// Reports an internal `topic` that the brokers cannot create, because its replication factor in
+/// the config `key` exceeds the number of brokers. Brokers create it for the first client that
+/// needs it.
 fn impossible_topic(
     subject: &Subject<'_>,
     check: Check,
-    what: &str,
+    feature: &str,
     topic: &str,
     key: &str,
 ) -> Option<Finding> {
-    let (image, total) = (subject.image(), subject.image().brokers().len());
-    let least = numbers(subject, key).map(|(_, replicas)| replicas).min();
-    let replicas = least.filter(|least| *least > total && image.topic_by_name(topic).is_none())?;
+    let image = subject.image();
+    let broker_count = image.brokers().len();
+    let replicas = numbers(subject, key).map(|(_, replicas)| replicas).min()?;
+    if replicas <= broker_count || image.topic_by_name(topic).is_some() {
+        return None;
+    }
+
     let text = format!(
-        "No {what} can work: the brokers have {key}={replicas}, but the cluster has {}.",
-        count(total, "broker")
+        "No {feature} can work: the brokers have {key}={replicas}, but the cluster has {}.",
+        count(broker_count, "broker")
     );
     let advice = format!(
         "The brokers cannot create {topic}. Add brokers, or lower that replication factor in \
          server.properties and restart the brokers. {FEWER_REPLICAS_COST} The topic keeps its \
          replication factor when you add brokers later."
     );
-    let is_wanted = !check.is_advice() || subject.scope == Scope::Cluster;
-    is_wanted.then(|| Finding::of(check, text, &advice))
+
+    // A finding that is only advice is left out if the scope is one topic or broker.
+    let is_in_scope = !check.is_advice() || subject.scope == Scope::Cluster;
+    is_in_scope.then(|| Finding::of(check, text, &advice))
 }
 
-/// A setting in force, or one that the metadata has for brokers.
-struct Line {
-    /// Who has it, as the start of a sentence.
+/// A broker config with a harmful value, from `server.properties` or from the metadata.
+struct HarmfulConfig {
+    /// Who has the config, as the start of a sentence, such as `Broker 1 has`.
     owner: String,
     key: String,
     value: String,
+    /// The brokers that have the config. Empty for a cluster-wide default.
     brokers: Vec<i32>,
+    /// The resource of a dynamic config. `None` for a static one.
     stored_at: Option<ConfigResource>,
 }
 
-/// The first setting for which `is_wrong` holds. Without the brokers, only dynamic ones are known.
-fn first_line(subject: &Subject<'_>, is_wrong: fn(&str, &str) -> bool) -> Option<Line> {
-    let image = subject.image();
-    let mut stored = image.configs_of(BROKER).flat_map(|(name, all)| {
-        let wrong = all.iter().filter(|(key, value)| is_wrong(key, value));
+/// Finds the first broker config for which `is_wrong` holds, a dynamic one before a static one.
+/// Returns `None` if that config is outside the scope.
+fn first_wrong_config(
+    subject: &Subject<'_>,
+    is_wrong: fn(&str, &str) -> bool,
+) -> Option<HarmfulConfig> {
+    let config = first_dynamic_config(subject.image(), is_wrong)
+        .or_else(|| first_static_config(subject, is_wrong))?;
+    let is_in_scope = config.brokers.is_empty() || subject.concerns(&config.brokers);
+    is_in_scope.then_some(config)
+}
+
+/// Searches the cluster-wide defaults, and the dynamic configs of the registered brokers.
+fn first_dynamic_config(image: &Image, is_wrong: fn(&str, &str) -> bool) -> Option<HarmfulConfig> {
+    let mut wrong_configs = image.configs_of(BROKER).flat_map(|(name, configs)| {
+        let wrong = configs.iter().filter(|(key, value)| is_wrong(key, value));
         wrong.map(move |(key, value)| (name, key, value))
     });
-    let dynamic = stored.find_map(|(name, key, value)| {
+
+    wrong_configs.find_map(|(name, key, value)| {
         let brokers = Vec::from_iter(name.parse::<i32>().ok());
         let is_registered = |id: &i32| image.brokers().keys().any(|known| known.0 == *id);
-        brokers.iter().all(is_registered).then(|| Line {
-            owner: match brokers.is_empty() {
-                true => "The cluster has".to_owned(),
-                false => brokers_have(&brokers),
-            },
+        if !brokers.iter().all(is_registered) {
+            return None;
+        }
+
+        let owner = if brokers.is_empty() {
+            "The cluster has".to_owned()
+        } else {
+            brokers_have(&brokers)
+        };
+        Some(HarmfulConfig {
+            owner,
             key: key.to_owned(),
             value: quote(value),
             brokers,
@@ -101,69 +140,80 @@ fn first_line(subject: &Subject<'_>, is_wrong: fn(&str, &str) -> bool) -> Option
                 name: name.to_owned(),
             }),
         })
-    });
-    let mut groups = BTreeMap::<_, BTreeSet<i32>>::new();
-    for (id, settings) in subject.facts.broker_settings(image) {
-        let wrong = settings
-            .values
-            .iter()
-            .filter(|own| is_wrong(&own.key, &own.value));
-        for own in wrong.filter(|own| own.is_in_file) {
-            groups.entry((&own.key, &own.value)).or_default().insert(id);
-        }
-    }
-    let of_files = groups.pop_first().map(|((key, value), ids)| {
-        let brokers = Vec::from_iter(ids);
-        Line {
-            owner: brokers_have(&brokers),
-            key: key.clone(),
-            value: quote(value),
-            brokers,
-            stored_at: None,
-        }
-    });
-    let concerns = |line: &Line| line.brokers.is_empty() || subject.concerns(&line.brokers);
-    dynamic.or(of_files).filter(concerns)
+    })
 }
 
+/// Searches the brokers' static configs, which are known only with access to the brokers.
+fn first_static_config(
+    subject: &Subject<'_>,
+    is_wrong: fn(&str, &str) -> bool,
+) -> Option<HarmfulConfig> {
+    let mut brokers_by_property = BTreeMap::<_, BTreeSet<i32>>::new();
+    for (id, settings) in subject.facts.broker_settings(subject.image()) {
+        for config in &settings.values {
+            if config.is_in_file && is_wrong(&config.key, &config.value) {
+                brokers_by_property
+                    .entry((&config.key, &config.value))
+                    .or_default()
+                    .insert(id);
+            }
+        }
+    }
+
+    let ((key, value), ids) = brokers_by_property.pop_first()?;
+    let brokers = Vec::from_iter(ids);
+    Some(HarmfulConfig {
+        owner: brokers_have(&brokers),
+        key: key.clone(),
+        value: quote(value),
+        brokers,
+        stored_at: None,
+    })
+}
+
+/// Reports a limit on the size of messages or segments that rejects almost every write.
 fn small_limit(subject: &Subject<'_>) -> Option<Finding> {
-    let line = first_line(subject, |key, value| {
+    let config = first_wrong_config(subject, |key, value| {
         SIZE_LIMITS.contains(&key) && is_too_small(value)
     })?;
-    let Line {
+
+    let HarmfulConfig {
         owner, key, value, ..
-    } = &line;
+    } = &config;
     let text = format!("{owner} {key}={value}, which rejects almost every write.");
-    let cure = match line.stored_at {
+    let fix = match config.stored_at {
         Some(_) => "Set a larger value, or remove this one:",
         None => "Correct server.properties, and restart the broker.",
     };
     let advice = format!(
         "The unit is bytes, and the limit applies to each topic without an override, including \
-         __consumer_offsets. {cure}"
+         __consumer_offsets. {fix}"
     );
-    let removal = line
+
+    let removal = config
         .stored_at
-        .map(|at| Action::DeleteConfigs(at, vec![line.key]));
+        .map(|resource| Action::DeleteConfigs(resource, vec![config.key]));
     Some(Finding {
-        brokers: line.brokers,
+        brokers: config.brokers,
         remedies: Vec::from_iter(removal.map(Into::into)),
         ..Finding::new(Check::SizeLimit, Severity::Degraded, text, advice)
     })
 }
 
+/// Reports a segment size that Kafka 3.9 accepts, but Kafka 4.4 refuses.
 fn refused_value(subject: &Subject<'_>) -> Option<Finding> {
-    let line = first_line(subject, |key, value| is_refused(BROKER, key, value))?;
-    let Line {
+    let config = first_wrong_config(subject, |key, value| is_refused(BROKER, key, value))?;
+
+    let HarmfulConfig {
         owner, key, value, ..
-    } = &line;
+    } = &config;
     let text = format!("{owner} {key}={value}, which Kafka 4.4 refuses.");
-    let advice = match line.stored_at {
+    let advice = match config.stored_at {
         Some(_) => "An upgraded broker ignores the value. Set at least 1048576 before the upgrade.",
         None => "An upgraded broker does not start. Set at least 1048576 in server.properties.",
     };
     (subject.scope == Scope::Cluster).then(|| Finding {
-        brokers: line.brokers,
+        brokers: config.brokers,
         ..Finding::advice(Check::UpgradeRefused, text, advice)
     })
 }

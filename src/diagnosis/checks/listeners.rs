@@ -12,10 +12,11 @@ use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::{Finding, Severity};
 use crate::remedies::Action;
 
-const TUNNEL: &str = "That is normal behind a tunnel or a port-forward. Otherwise the addresses \
-    are wrong, and clients fail too: correct advertised.listeners, and restart the brokers.";
+const TUNNEL_ADVICE: &str = "That is normal behind a tunnel or a port-forward. Otherwise the \
+    addresses are wrong, and clients fail too: correct advertised.listeners, and restart the \
+    brokers.";
 
-/// Brokers that fail at the same step are one finding.
+/// Adds one finding for each step at which connections to brokers fail, such as the TLS handshake.
 pub(crate) fn add_findings(
     subject: &Subject<'_>,
     acceptance: &Acceptance,
@@ -26,66 +27,90 @@ pub(crate) fn add_findings(
         .brokers()
         .values()
         .filter(|broker| broker.is_active());
-    let mut groups = BTreeMap::<Option<CallStep>, Vec<(i32, &Reason)>>::new();
-    let mut reaches_one = false;
+    let mut failures_by_step = BTreeMap::<Option<CallStep>, Vec<(i32, &Reason)>>::new();
+    let mut reaches_any_broker = false;
     for id in active.map(|broker| broker.id.0) {
         let Some(broker) = subject.facts.brokers.get(&id) else {
             continue;
         };
-        reaches_one |= broker.entrance.value().is_some();
+
+        reaches_any_broker |= broker.entrance.value().is_some();
         let (step, reason) = match broker.entrance.gap() {
             Some(reason @ Reason::Failed(call)) => (Some(call.step), reason),
             Some(reason @ Reason::NoListener(_)) => (None, reason),
             _ => continue,
         };
-        // A process that hangs or has died fails at every listener. An accepted finding must not
-        // hide that clients fail.
-        let is_of_process = |found: &&mut Finding| {
-            let hangs = found.check == Check::BrokerSick && step == Some(CallStep::Request);
-            found.brokers == [id]
-                && (hangs || found.check == Check::BrokerSilent)
-                && !acceptance.covers(found, subject.now)
+
+        // A process that hangs or has died fails at every listener, so its finding only gets a
+        // further sentence. That finding must not be an accepted one, which would hide that clients
+        // fail.
+        let explains_failure = |finding: &&mut Finding| {
+            let hangs = finding.check == Check::BrokerSick && step == Some(CallStep::Request);
+            finding.brokers == [id]
+                && (hangs || finding.check == Check::BrokerSilent)
+                && !acceptance.covers(finding, subject.now)
         };
-        match findings.iter_mut().find(is_of_process) {
-            Some(found) => found.advice += &format!(" {}", sentence(&[id], reason)),
-            None => groups.entry(step).or_default().push((id, reason)),
+        match findings.iter_mut().find(explains_failure) {
+            Some(finding) => finding.advice += &format!(" {}", describe_failure(&[id], reason)),
+            None => failures_by_step.entry(step).or_default().push((id, reason)),
         }
     }
-    for (step, failures) in groups {
-        let (brokers, reasons): (Vec<_>, Vec<_>) = failures.into_iter().unzip();
-        let leads = |id| {
-            subject
-                .counts
-                .brokers
-                .get(id)
-                .is_some_and(|load| load.leaders > 0)
-        };
-        let is_of_address = matches!(
-            step,
-            Some(CallStep::Name | CallStep::Connect | CallStep::Identity)
-        );
-        let (severity, advice) = match brokers.iter().any(leads) {
-            _ if is_of_address && !reaches_one => (Severity::Unknown, TUNNEL),
-            true => (Severity::Critical, cure(step)),
-            false => (Severity::Degraded, cure(step)),
-        };
-        let text = sentence(&brokers, reasons[0]);
-        let first = BTreeSet::from_iter(brokers.iter().take(EXAMPLES_MAX));
-        let finding = Finding {
-            remedies: first
-                .into_iter()
-                .map(|id| Action::Inspect(*id).into())
-                .collect(),
-            brokers,
-            ..Finding::new(Check::ListenerUnreachable, severity, text, advice)
-        };
-        findings.extend(subject.concerns(&finding.brokers).then_some(finding));
+
+    for (step, failures) in failures_by_step {
+        let finding = unreachable_finding(subject, step, failures, reaches_any_broker);
+        if subject.concerns(&finding.brokers) {
+            findings.push(finding);
+        }
     }
 }
 
-/// `reason` is that of the first broker.
-fn sentence(brokers: &[i32], reason: &Reason) -> String {
-    let (total, names) = (brokers.len(), examples(brokers, brokers.len()));
+/// Builds the finding for the brokers whose connections fail at the same `step`. It is `None` for
+/// brokers that lack the listener.
+fn unreachable_finding(
+    subject: &Subject<'_>,
+    step: Option<CallStep>,
+    failures: Vec<(i32, &Reason)>,
+    reaches_any_broker: bool,
+) -> Finding {
+    let (brokers, reasons): (Vec<_>, Vec<_>) = failures.into_iter().unzip();
+    let leads_partitions = |id| {
+        subject
+            .counts
+            .brokers
+            .get(id)
+            .is_some_and(|load| load.leaders > 0)
+    };
+    let is_address_failure = matches!(
+        step,
+        Some(CallStep::Name | CallStep::Connect | CallStep::Identity)
+    );
+
+    // If no advertised address works at all, this process may only be behind a tunnel.
+    let (severity, advice) = if is_address_failure && !reaches_any_broker {
+        (Severity::Unknown, TUNNEL_ADVICE)
+    } else if brokers.iter().any(leads_partitions) {
+        (Severity::Critical, advice_for_step(step))
+    } else {
+        (Severity::Degraded, advice_for_step(step))
+    };
+
+    let text = describe_failure(&brokers, reasons[0]);
+    let to_inspect = BTreeSet::from_iter(brokers.iter().take(EXAMPLES_MAX));
+    Finding {
+        remedies: to_inspect
+            .into_iter()
+            .map(|id| Action::Inspect(*id).into())
+            .collect(),
+        brokers,
+        ..Finding::new(Check::ListenerUnreachable, severity, text, advice)
+    }
+}
+
+/// The sentence that says why clients cannot use these brokers. `reason` is that of the first
+/// broker.
+fn describe_failure(brokers: &[i32], reason: &Reason) -> String {
+    let total = brokers.len();
+    let names = examples(brokers, total);
     match reason {
         Reason::Failed(call) => format!(
             "Clients on this machine cannot use {} {names} at {} {}: {}.",
@@ -105,7 +130,7 @@ fn sentence(brokers: &[i32], reason: &Reason) -> String {
     }
 }
 
-const fn cure(step: Option<CallStep>) -> &'static str {
+const fn advice_for_step(step: Option<CallStep>) -> &'static str {
     match step {
         None => "Give all brokers the same names in listeners and advertised.listeners.",
         Some(CallStep::Name) => {

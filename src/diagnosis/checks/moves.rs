@@ -20,45 +20,60 @@ use crate::finding::Finding;
 use crate::remedies::Action;
 use crate::remedies::explain::earliest;
 
-/// The rates between brokers.
+/// The configs that throttle the replication between brokers: the leader's and the follower's rate.
 pub(super) const RATES: [&str; 2] = [THROTTLE_RATES[0], THROTTLE_RATES[1]];
 
+/// Reports stuck and running reassignments, and throttles that no reassignment needs.
 pub(crate) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
-    let moving = &survey.affected[Condition::Reassigning as usize];
-    // Without its throttle, a running move between disks could fill its target at once.
-    let mut disks = subject.facts.disks();
-    let rates = match disks.any(|disk| !disk.copies.is_empty()) {
-        true => &RATES[..],
-        false => &THROTTLE_RATES,
+    let reassigning = &survey.affected[Condition::Reassigning as usize];
+    let running_finding = if reassigning.count > survey.stuck.count {
+        running(subject, reassigning)
+    } else {
+        None
     };
-    let found = [
+
+    // Keep the throttle of a running move between a broker's log directories. Without it, the move
+    // could fill its target disk at once.
+    let is_moving_between_disks = subject.facts.disks().any(|disk| !disk.copies.is_empty());
+    let removable_rates = if is_moving_between_disks {
+        &RATES[..]
+    } else {
+        &THROTTLE_RATES
+    };
+
+    let findings = [
         stuck(subject, &survey.stuck),
-        running(subject, moving).filter(|_| moving.count > survey.stuck.count),
-        throttles(subject, rates),
+        running_finding,
+        throttles(subject, removable_rates),
     ];
-    found.into_iter().flatten().collect()
+    findings.into_iter().flatten().collect()
 }
 
-/// A finding about reassignments. `what` follows "being reassigned".
-fn about(
+/// Builds a finding about the reassignments of the listed partitions, unless there are none. In its
+/// text, `detail` follows "being reassigned".
+fn reassignment_finding(
     subject: &Subject<'_>,
     listed: &Listed,
-    (check, what, advice): (Check, &str, &str),
+    check: Check,
+    detail: &str,
+    advice: &str,
 ) -> Option<Finding> {
     listed.names().next()?;
+
     let mut lists = Lists::default();
     lists[Condition::Reassigning as usize] = listed.clone();
     let since = earliest(subject, &lists);
     let text = format!(
-        "{} {} being reassigned{}{what}: {}.",
+        "{} {} being reassigned{}{detail}: {}.",
         count(listed.count, "partition"),
         form(listed.count, "is", "are"),
         Since::clause(since, subject.now),
         listed.examples()
     );
-    let found = subject.partitions(listed);
+
+    let partitions = subject.partitions(listed);
     let mut brokers = BTreeSet::<i32>::new();
-    brokers.extend(found.flat_map(|found| found.state.replicas()));
+    brokers.extend(partitions.flat_map(|partition| partition.state.replicas()));
     Some(Finding {
         since,
         topics: listed.topics().cloned().collect(),
@@ -67,65 +82,82 @@ fn about(
     })
 }
 
-fn running(subject: &Subject<'_>, moving: &Listed) -> Option<Finding> {
-    // A rate applies only on its broker, and to the replicas that a topic lists.
-    let mut throttled = BTreeSet::<i32>::new();
-    for FoundPartition {
-        topic,
-        state: partition,
-        ..
-    } in subject.partitions(moving)
-    {
-        let lists = THROTTLED.map(|key| topic.config().and_then(|it| it.get(key)));
-        if lists.into_iter().flatten().any(|it| !it.trim().is_empty()) {
-            throttled.extend(partition.replicas());
-        }
-    }
-    let applies = |name: &str| {
-        name.parse()
-            .map_or(!throttled.is_empty(), |id| throttled.contains(&id))
-    };
-    let brokers = subject
-        .image()
-        .configs_of(configs::BROKER)
-        .filter(|it| applies(it.0));
-    let rates = brokers.flat_map(|(_, map)| RATES.map(|key| map.get(key)));
-    let lowest = rates.filter_map(|it| it?.trim().parse::<u64>().ok()).min();
-    let what = lowest.map(|it| format!(", with a throttle of {} bytes/s", number(it)));
-    let (check, advice) = outlook(subject, moving, lowest.is_some());
-    let words = (check, what.as_deref().unwrap_or_default(), &*advice);
-    let ends = subject
-        .partitions(moving)
-        .flat_map(|found| [found.state.adding(), &[found.state.leader()]].concat());
-    let suspects = BTreeSet::from_iter(ends.filter(|id| *id >= 0))
+/// Reports the running reassignments, with their throttle and their progress.
+fn running(subject: &Subject<'_>, reassigning: &Listed) -> Option<Finding> {
+    let throttle = lowest_throttle(subject, reassigning);
+    let detail = throttle
+        .map(|rate| format!(", with a throttle of {} bytes/s", number(rate)))
+        .unwrap_or_default();
+    let (check, advice) = progress_advice(subject, reassigning, throttle.is_some());
+
+    let targets_and_leaders = subject
+        .partitions(reassigning)
+        .flat_map(|partition| [partition.state.adding(), &[partition.state.leader()]].concat());
+    let suspects = BTreeSet::from_iter(targets_and_leaders.filter(|id| *id >= 0))
         .into_iter()
         .take(EXAMPLES_MAX);
     Some(Finding {
         remedies: suspects.map(|id| Action::Inspect(id).into()).collect(),
-        ..about(subject, moving, words)?
+        ..reassignment_finding(subject, reassigning, check, &detail, &advice)?
     })
 }
 
-/// The progress of the slowest targets, and what to do.
-fn outlook(subject: &Subject<'_>, moving: &Listed, is_throttled: bool) -> (Check, String) {
+/// The lowest replication throttle that applies to these reassignments, in bytes/s.
+fn lowest_throttle(subject: &Subject<'_>, reassigning: &Listed) -> Option<u64> {
+    // A rate applies only on its broker, and only to topics that list throttled replicas.
+    let mut throttled_brokers = BTreeSet::<i32>::new();
+    for FoundPartition { topic, state, .. } in subject.partitions(reassigning) {
+        let replica_lists = THROTTLED.map(|key| topic.config().and_then(|config| config.get(key)));
+        if replica_lists
+            .into_iter()
+            .flatten()
+            .any(|replicas| !replicas.trim().is_empty())
+        {
+            throttled_brokers.extend(state.replicas());
+        }
+    }
+
+    // A resource whose name is not a broker id is the cluster-wide default.
+    let applies = |name: &str| {
+        name.parse().map_or(!throttled_brokers.is_empty(), |id| {
+            throttled_brokers.contains(&id)
+        })
+    };
+    let broker_configs = subject
+        .image()
+        .configs_of(configs::BROKER)
+        .filter(|(name, _)| applies(name));
+    let rates = broker_configs.flat_map(|(_, config)| RATES.map(|key| config.get(key)));
+    rates
+        .filter_map(|rate| rate?.trim().parse::<u64>().ok())
+        .min()
+}
+
+/// Describes the progress of the slowest target brokers and what to do, and chooses the check by
+/// whether one of them is stuck.
+fn progress_advice(
+    subject: &Subject<'_>,
+    reassigning: &Listed,
+    is_throttled: bool,
+) -> (Check, String) {
     let targets = BTreeSet::from_iter(
         subject
-            .partitions(moving)
-            .flat_map(|found| found.state.adding()),
+            .partitions(reassigning)
+            .flat_map(|partition| partition.state.adding()),
     );
-    let mut known = Vec::from_iter(
+    let mut measurements = Vec::from_iter(
         targets
             .into_iter()
             .filter_map(|id| subject.facts.progress(subject.image(), *id, true)),
     );
-    known.sort_by_key(|progress| (!progress.is_stuck, progress.left_ms().map(Reverse)));
-    let sentences = String::from_iter(
-        known
-            .iter()
-            .take(3)
-            .map(|known| progress::sentence(known) + " "),
-    );
-    let (check, start) = match known.first() {
+
+    // Stuck targets come first, then those without an estimate, then those with the most time left.
+    measurements.sort_by_key(|progress| (!progress.is_stuck, progress.left_ms().map(Reverse)));
+    let slowest = measurements.iter().take(3);
+    let sentences =
+        String::from_iter(slowest.map(|measurement| progress::sentence(measurement) + " "));
+
+    let (check, opening) = match measurements.first() {
         None => (
             Check::Reassigning,
             "The metadata does not show the progress. If it takes too long, check",
@@ -133,97 +165,118 @@ fn outlook(subject: &Subject<'_>, moving: &Listed, is_throttled: bool) -> (Check
         Some(worst) if worst.is_stuck => (Check::ReassignmentStuck, "Check"),
         Some(_) => (Check::Reassigning, "If it takes too long, check"),
     };
-    let throttle = match is_throttled || known.is_empty() {
-        true => {
-            ", and raise the throttle with kafka-reassign-partitions.sh --execute --additional \
-             --throttle"
-        }
-        false => "",
+    let throttle_clause = if is_throttled || measurements.is_empty() {
+        ", and raise the throttle with kafka-reassign-partitions.sh --execute --additional \
+         --throttle"
+    } else {
+        ""
     };
-    (
-        check,
-        format!("{sentences}{start} the leaders and the new replicas{throttle}."),
-    )
+    let advice = format!("{sentences}{opening} the leaders and the new replicas{throttle_clause}.");
+    (check, advice)
 }
 
+/// Reports the reassignments whose leader or target broker is down.
 fn stuck(subject: &Subject<'_>, stuck: &Listed) -> Option<Finding> {
-    let what = ", but the leader or a target broker is down";
     // A cancellation deletes the new replicas. Unless an old one is in sync, the controller refuses
     // it, or makes an unclean election where the topic allows that.
     let keeps_messages = |state: Partition<'_>| {
         let mut isr = state.isr().iter();
         isr.any(|id| !state.adding().contains(id))
     };
-    let all = stuck.names().zip(subject.partitions(stuck));
-    let moves = all.filter(|(_, found)| keeps_messages(found.state));
-    let moves = moves.map(|(name, found)| (name, found.state.replicas().to_vec()));
-    let moves = Vec::from_iter(moves.take(subject.examples_max()));
-    let advice = match has_kafka_3(subject.image()) {
-        _ if moves.is_empty() => {
-            "Start the missing broker. No original replica is in sync, so cancelling the \
-             reassignment can lose messages."
-        }
-        false => "Start the missing broker, or cancel the reassignment:",
-        true => {
-            "Kafka 3.9's tool cannot cancel a reassignment that only adds replicas while an \
-             original replica is offline. Start the missing broker, or cancel the reassignment:"
-        }
+    let partitions = stuck.names().zip(subject.partitions(stuck));
+    let cancellable = partitions
+        .filter(|(_, partition)| keeps_messages(partition.state))
+        .map(|(name, partition)| (name, partition.state.replicas().to_vec()));
+    let cancellable = Vec::from_iter(cancellable.take(subject.examples_max()));
+
+    let advice = if cancellable.is_empty() {
+        "Start the missing broker. No original replica is in sync, so cancelling the reassignment \
+         can lose messages."
+    } else if has_kafka_3(subject.image()) {
+        "Kafka 3.9's tool cannot cancel a reassignment that only adds replicas while an original \
+         replica is offline. Start the missing broker, or cancel the reassignment:"
+    } else {
+        "Start the missing broker, or cancel the reassignment:"
     };
-    let mut finding = about(subject, stuck, (Check::ReassignmentStuck, what, advice))?;
-    if !moves.is_empty() {
-        finding.remedies = vec![Action::CancelReassignments(moves).into()];
+
+    let detail = ", but the leader or a target broker is down";
+    let mut finding =
+        reassignment_finding(subject, stuck, Check::ReassignmentStuck, detail, advice)?;
+    if !cancellable.is_empty() {
+        finding.remedies = vec![Action::CancelReassignments(cancellable).into()];
     }
     Some(finding)
 }
 
+/// Reports the brokers that have one of the throttle configs in `rates` although no reassignment is
+/// running.
 pub(super) fn throttles(subject: &Subject<'_>, rates: &[&str]) -> Option<Finding> {
     if subject.counts.of(Condition::Reassigning) > 0 {
         return None;
     }
-    let (mut brokers, mut remedies, mut has_default) = (Vec::new(), Vec::new(), false);
+
+    let mut brokers = Vec::new();
+    let mut remedies = Vec::new();
+    let mut has_cluster_default = false;
     let mut has_disk_rate = false;
-    for (name, map) in subject.image().configs_of(configs::BROKER) {
-        let keys = Vec::from_iter(rates.iter().copied().filter(|key| map.get(key).is_some()));
+    for (name, config) in subject.image().configs_of(configs::BROKER) {
+        let keys = Vec::from_iter(
+            rates
+                .iter()
+                .copied()
+                .filter(|key| config.get(key).is_some()),
+        );
         if keys.is_empty() {
             continue;
         }
+
         let id = name.parse::<i32>().ok();
         brokers.extend(id);
-        has_disk_rate |= keys.iter().any(|it| !RATES.contains(it));
-        has_default |= id.is_none();
-        // The tool would wait for a broker that does not run.
-        if id.is_none_or(|id| {
+        has_disk_rate |= keys.iter().any(|key| !RATES.contains(key));
+        has_cluster_default |= id.is_none();
+
+        // kafka-configs.sh would wait for a broker that is not running.
+        let is_active = |id| {
             subject
                 .image()
                 .broker(NodeId(id))
-                .is_some_and(|it| it.is_active())
-        }) {
-            let (kind, name) = (configs::BROKER, name.to_owned());
+                .is_some_and(|broker| broker.is_active())
+        };
+        if id.is_none_or(is_active) {
+            let resource = ConfigResource {
+                kind: configs::BROKER,
+                name: name.to_owned(),
+            };
             let keys = keys.into_iter().map(str::to_owned).collect();
-            remedies.push(Action::DeleteConfigs(ConfigResource { kind, name }, keys).into());
+            remedies.push(Action::DeleteConfigs(resource, keys).into());
         }
     }
-    let owners = match has_default {
-        true => "All brokers have".to_owned(),
-        false if brokers.is_empty() => return None,
-        false => brokers_have(&brokers),
+
+    let who = if has_cluster_default {
+        "All brokers have".to_owned()
+    } else if brokers.is_empty() {
+        return None;
+    } else {
+        brokers_have(&brokers)
     };
     brokers.sort_unstable();
     remedies.truncate(subject.examples_max());
-    let (what, advice) = match has_disk_rate {
-        true => (
+
+    let (throttle, advice) = if has_disk_rate {
+        (
             "a throttle for moving replicas, although no reassignment is running",
             "The throttle slows later reassignments, and can slow a restarted broker's catch-up. \
              The metadata does not show moves between a broker's log directories: if none is \
              running, remove the throttle.",
-        ),
-        false => (
+        )
+    } else {
+        (
             "a replication throttle, although no reassignment is running",
             "On topics with throttled replicas, the throttle slows a restarted broker's catch-up. \
              Remove the throttle while the broker is running.",
-        ),
+        )
     };
-    let text = format!("{owners} {what}.");
+    let text = format!("{who} {throttle}.");
     Some(Finding {
         brokers,
         remedies,

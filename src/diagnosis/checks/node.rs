@@ -1,4 +1,5 @@
-//! What only a running node can find out about itself. Its own view passes that on to the others.
+//! The findings that only a running node can make about itself. It passes them on to commands and
+//! other nodes in its DescribeQuorum response.
 
 use kraftd_core::image::Image;
 use kraftd_core::node::Status;
@@ -13,21 +14,28 @@ use crate::facts::since::Since;
 use crate::finding::{Finding, Severity};
 use crate::health::{self, Applied};
 
-/// `2 of 3 brokers, 30 partitions online`
+/// Summarizes what is online, such as `2 of 3 brokers, 30 partitions online`.
 pub fn online(image: &Image) -> String {
-    let brokers = image.brokers().values().filter(|it| !it.fenced).count();
-    let partitions = image.partition_count() - image.leaderless_count();
-    let all = image.brokers().len();
-    let share = (brokers < all).then(|| format!("{} of ", number(brokers)));
+    let unfenced_brokers = image
+        .brokers()
+        .values()
+        .filter(|broker| !broker.fenced)
+        .count();
+    let online_partitions = image.partition_count() - image.leaderless_count();
+    let registered_brokers = image.brokers().len();
+
+    let share = (unfenced_brokers < registered_brokers)
+        .then(|| format!("{} of ", number(unfenced_brokers)));
     format!(
         "{}{}, {} online",
         share.unwrap_or_default(),
-        count(all, "broker"),
-        count(partitions, "partition")
+        count(registered_brokers, "broker"),
+        count(online_partitions, "partition")
     )
 }
 
-/// The leader and what works, or since when there is no leader.
+/// The first line of a node's status: the leader and what is online, or since when there has been
+/// no leader.
 pub fn overview(status: &Status, image: &Image, now: Timestamp) -> String {
     if status.source.is_some() {
         return format!(
@@ -38,51 +46,65 @@ pub fn overview(status: &Status, image: &Image, now: Timestamp) -> String {
     let Some(leader) = status.leader else {
         return no_leader(status, now);
     };
+
     let mut voters = count(status.voters.len(), "voter");
     if health::leader_progress(status).is_some() {
-        let fetching = status.voters.iter().filter(|it| it.log_end.is_some());
-        let in_sync = fetching.filter(|it| health::fault(status, it).is_none());
+        let fetching = status.voters.iter().filter(|voter| voter.log_end.is_some());
+        let in_sync = fetching.filter(|voter| health::fault(status, voter).is_none());
         voters = format!("{} of {voters} in sync", in_sync.count());
     }
+
+    // The time is exact only if this node has seen the election, or has won it.
     let since = Since {
         time: status.leader_since,
         is_exact: status.last_election.is_some() || leader == status.node_id,
     };
-    let (since, online) = (Since::clause(Some(since), now), online(image));
+    let since = Since::clause(Some(since), now);
+    let online = online(image);
     format!("Controller {leader} leads{since}. {voters}, {online}.")
 }
 
+/// Says since when this node has had no leader, and which voters do not respond.
 pub(super) fn no_leader(status: &Status, now: Timestamp) -> String {
-    let missing = Vec::from_iter(health::missing_voters(status).map(|(it, _)| it.id));
+    let missing = Vec::from_iter(health::missing_voters(status).map(|(voter, _)| voter.id));
     let missing = match &missing[..] {
         [] => String::new(),
         [one] => format!("Voter {one} does not respond. "),
         [first @ .., last] => format!("Voters {} and {last} do not respond. ", list(first)),
     };
-    let (since, majority) = (clock(status.leader_since, now), health::majority(status));
+
+    let since = clock(status.leader_since, now);
+    let majority = health::majority(status);
     format!("This node has had no leader since {since}. {missing}{majority}")
 }
 
+/// The findings of the running node about itself.
 pub fn findings(node: &OwnNode, now: Timestamp) -> Vec<Finding> {
-    let mut found = of_node(&node.status, node.applied, now);
-    // The finding of two histories explains the state of this node.
-    found.retain(|_| node.status.conflict.is_none());
-    found.extend(of_certificates(node.expiring.iter().cloned(), now));
-    found
+    // The finding of conflicting metadata logs already explains the state of this node.
+    let mut findings = if node.status.conflict.is_some() {
+        Vec::new()
+    } else {
+        of_node(&node.status, node.applied, now)
+    };
+
+    findings.extend(of_certificates(node.expiring.iter().cloned(), now));
+    findings
 }
 
-/// `expiring` has the listeners whose certificate is overdue for a renewal, each with its end.
+/// Reports this node's certificates. `expiring` has the listeners whose certificate is overdue for
+/// a renewal, each with its expiry time.
 fn of_certificates(
     expiring: impl Iterator<Item = (String, Timestamp)>,
     now: Timestamp,
 ) -> impl Iterator<Item = Finding> {
-    expiring.map(move |(listener, end)| {
-        let (severity, state) = match end <= now {
-            true => (Severity::Critical, "has expired".to_owned()),
-            false => (
+    expiring.map(move |(listener, expiry)| {
+        let (severity, state) = if expiry <= now {
+            (Severity::Critical, "has expired".to_owned())
+        } else {
+            (
                 Severity::Degraded,
-                format!("expires in {}", duration(age_ms(now, end))),
-            ),
+                format!("expires in {}", duration(age_ms(now, expiry))),
+            )
         };
         let text = format!("The certificate of listener {listener} {state}.");
         let advice = "Replace its keystore; this node reloads the file.";
@@ -90,30 +112,37 @@ fn of_certificates(
     })
 }
 
-/// The findings that no command can make from outside. A command judges followers itself.
+/// The findings that this node reports in its DescribeQuorum response, because no command can make
+/// them from outside.
 pub fn for_commands(status: &Status, applied: Applied, now: Timestamp) -> Vec<OwnFinding> {
-    let mut found = of_node(status, applied, now);
-    // A new leader is not ready for a moment.
-    let leads = status.leader == Some(status.node_id);
-    found.retain(|it| leads && (status.is_active || it.check != Check::NotReady));
-    found.extend(of_certificates(status.expiring.iter().cloned(), now));
-    Vec::from_iter(found.into_iter().map(|it| OwnFinding {
-        check: it.check.name().to_owned(),
-        severity: it.severity.key().to_owned(),
-        text: it.text,
-        advice: it.advice,
+    let mut findings = of_node(status, applied, now);
+
+    // A command judges the followers itself. A new leader is not ready for a moment, so that counts
+    // only once it is the active controller.
+    let is_leader = status.leader == Some(status.node_id);
+    findings.retain(|finding| is_leader && (status.is_active || finding.check != Check::NotReady));
+
+    findings.extend(of_certificates(status.expiring.iter().cloned(), now));
+    Vec::from_iter(findings.into_iter().map(|finding| OwnFinding {
+        check: finding.check.name().to_owned(),
+        severity: finding.severity.key().to_owned(),
+        text: finding.text,
+        advice: finding.advice,
     }))
 }
 
-/// The reverse of [`for_commands`]. A check of a later release counts as `not-ready`.
+/// Converts a finding that controller `id` has reported, as the reverse of [`for_commands`]. A
+/// check that only a later release knows counts as `not-ready`.
 pub fn of_reported(id: NodeId, reported: &OwnFinding) -> Finding {
     let check = Check::named(&reported.check)
         .filter(|check| !check.is_advice())
         .unwrap_or(Check::NotReady);
-    let severity = match reported.severity == Severity::Critical.key() {
-        true => Severity::Critical,
-        false => Severity::Degraded,
+    let severity = if reported.severity == Severity::Critical.key() {
+        Severity::Critical
+    } else {
+        Severity::Degraded
     };
+
     let text = format!("Controller {id} reports: {}", reported.text);
     Finding {
         controller: Some(id.0),
@@ -121,7 +150,8 @@ pub fn of_reported(id: NodeId, reported: &OwnFinding) -> Finding {
     }
 }
 
-/// The finding with the leader's sentence.
+/// Turns the active controller's note about a held shutdown or a refused registration into a
+/// finding, with the note as its text.
 pub fn of_note(note: &BrokerNote) -> Option<Finding> {
     let (check, advice) = match note.kind() {
         NoteKind::Delayed => (
@@ -143,11 +173,15 @@ pub fn of_note(note: &BrokerNote) -> Option<Finding> {
     })
 }
 
+/// Reports whether this node's view of the metadata is stale, stalled or incomplete.
 fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
-    let mut found = Vec::new();
+    let mut findings = Vec::new();
     let mut add = |check, severity, text: String, advice: &str| {
-        found.push(Finding::new(check, severity, text, advice));
+        findings.push(Finding::new(check, severity, text, advice));
     };
+
+    // At most one of these cases explains why the view is not current. With a `source`, this
+    // process only reads the log directory of another node.
     if status.source.is_some() {
         let advice = "The node that writes this log directory may be down or disconnected, or the \
                       quorum has no leader: `kraftd quorum` tells which.";
@@ -161,16 +195,18 @@ fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
         } else {
             health::why_stalled(status)
         };
-        let not_ready = health::why_not_ready(status, applied, now);
-        let not_ready = not_ready.filter(|it| {
-            Some(it) != stalled.as_ref()
-                && (status.disk_overdue_ms.is_none() || status.only_observes)
-        });
+
+        // Do not repeat the stall. A slow disk has a finding of its own, unless this node only
+        // observes.
+        let is_reported_as_slow_disk = status.disk_overdue_ms.is_some() && !status.only_observes;
+        let not_ready = health::why_not_ready(status, applied, now)
+            .filter(|reason| Some(reason) != stalled.as_ref());
+
         if let Some(text) = stalled {
             let advice = "Check the disks of the leader and of the voters that lag.";
             add(Check::CommitsStalled, Severity::Critical, text, advice);
         }
-        if let Some(text) = not_ready {
+        if !is_reported_as_slow_disk && let Some(text) = not_ready {
             let advice = "If this lasts, read the log of this node, and use another node's view.";
             add(Check::NotReady, Severity::Degraded, text, advice);
         }
@@ -189,6 +225,7 @@ fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
                       none, repair that first: until then, no failed broker is fenced.";
         add(Check::Stale, Severity::Degraded, text, advice);
     }
+
     if let Some(loss) = status.proven_loss {
         let advice = "Follow docs/recovery.md#after-a-loss.";
         add(
@@ -198,10 +235,9 @@ fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
             advice,
         );
     }
-    if let Some(incomplete) = status
-        .incomplete
-        .as_ref()
-        .filter(|_| status.lacks_content())
+
+    if let Some(incomplete) = &status.incomplete
+        && status.lacks_content()
     {
         let text = format!(
             "This view is incomplete from offset {}, {} skipped: {}.",
@@ -212,5 +248,5 @@ fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
         let advice = "Upgrade kraftd to a release that knows these records.";
         add(Check::Incomplete, Severity::Degraded, text, advice);
     }
-    found
+    findings
 }

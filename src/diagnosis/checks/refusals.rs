@@ -13,24 +13,28 @@ use crate::facts::quorum::QuorumView;
 use crate::facts::since::Since;
 use crate::finding::{Finding, Severity};
 
-/// A client that several controllers refuse for the same reason is one finding.
-pub(crate) fn findings(all: &[Refusal], quorum: &QuorumView, now: Timestamp) -> Vec<Finding> {
+/// Returns one finding for each series of refusals. A client that several controllers refuse for
+/// the same reason gets one finding.
+pub(crate) fn findings(refusals: &[Refusal], quorum: &QuorumView, now: Timestamp) -> Vec<Finding> {
     let mut merged: Vec<(Refusal, BTreeSet<NodeId>)> = Vec::new();
-    for it in all {
-        let is_same = |other: &Refusal| match (it.is_rest, other.is_rest) {
-            (false, false) => it.attempt == other.attempt,
-            both => both == (true, true) && it.attempt.stage == other.attempt.stage,
-        };
-        match merged.iter_mut().find(|other| is_same(&other.0)) {
-            Some((sum, controllers)) => {
-                (sum.first, sum.last) = (sum.first.min(it.first), sum.last.max(it.last));
-                sum.count = sum.count.saturating_add(it.count);
-                sum.goes_on |= it.goes_on;
-                controllers.insert(it.controller);
+    for refusal in refusals {
+        match merged
+            .iter_mut()
+            .find(|(series, _)| is_same_series(refusal, series))
+        {
+            Some((series, controllers)) => {
+                series.first = series.first.min(refusal.first);
+                series.last = series.last.max(refusal.last);
+                series.count = series.count.saturating_add(refusal.count);
+                series.goes_on |= refusal.goes_on;
+                controllers.insert(refusal.controller);
             }
-            None => merged.push((it.clone(), [it.controller].into())),
+            None => merged.push((refusal.clone(), [refusal.controller].into())),
         }
     }
+
+    // The further a client has come, the earlier it is listed. Refused administrative requests are
+    // last.
     merged.sort_by_key(|(series, _)| {
         (
             series.attempt.stage == Stage::Request,
@@ -40,10 +44,24 @@ pub(crate) fn findings(all: &[Refusal], quorum: &QuorumView, now: Timestamp) -> 
     });
     merged
         .iter()
-        .map(|(it, controllers)| finding(it, controllers, quorum, now))
+        .map(|(series, controllers)| finding(series, controllers, quorum, now))
         .collect()
 }
 
+/// Whether two controllers' refusals describe the same attempts. A series that counts various other
+/// attempts has only an example, so its stage is all that can be compared.
+fn is_same_series(a: &Refusal, b: &Refusal) -> bool {
+    if a.is_rest != b.is_rest {
+        return false;
+    }
+    if a.is_rest {
+        a.attempt.stage == b.attempt.stage
+    } else {
+        a.attempt == b.attempt
+    }
+}
+
+/// Builds the finding for one series of refusals, which these `controllers` have reported.
 fn finding(
     refusal: &Refusal,
     controllers: &BTreeSet<NodeId>,
@@ -57,67 +75,73 @@ fn finding(
         reason,
         ..
     } = &refusal.attempt;
-    let total = controllers.len();
-    let by = format!(
+    let controller_count = controllers.len();
+    let who = format!(
         "{} {}",
-        form(total, "Controller", "Controllers"),
+        form(controller_count, "Controller", "Controllers"),
         list(controllers)
     );
-    let (client, (noun, advice)) = (client(&refusal.attempt), words(&refusal.attempt));
+    let client = describe_client(&refusal.attempt);
+    let (noun, advice) = noun_and_advice(&refusal.attempt);
     let reason = reason.trim_end_matches('.');
-    let found = if refusal.goes_on && refusal.excluded_node().is_some() {
+
+    // Only a node that keeps trying to join the cluster is a problem. All else is advice.
+    let finding = if refusal.goes_on && refusal.excluded_node().is_some() {
         let check = match stage {
             Stage::Fetch => Check::FetchRefused,
             _ => Check::RegistrationRefused,
         };
         let text = format!(
-            "{by} {} refusing {client}: {reason}.",
-            form(total, "keeps", "keep")
+            "{who} {} refusing {client}: {reason}.",
+            form(controller_count, "keeps", "keep")
         );
         Finding::new(check, Severity::Degraded, text, advice)
     } else {
-        let (attempts, last) = (count(refusal.count, noun), clock(refusal.last, now));
+        let attempts = count(refusal.count, noun);
+        let last = clock(refusal.last, now);
         let source = format!("from {client} on listener {listener}");
-        let text = match refusal.is_rest {
-            true => format!(
-                "{by} refused {attempts} from various clients or for various reasons, the last at \
+        let text = if refusal.is_rest {
+            format!(
+                "{who} refused {attempts} from various clients or for various reasons, the last at \
                  {last}. One came {source}: {reason}."
-            ),
-            false => format!("{by} refused {attempts} {source}, the last at {last}: {reason}."),
+            )
+        } else {
+            format!("{who} refused {attempts} {source}, the last at {last}: {reason}.")
         };
         Finding::advice(Check::ClientRefused, text, advice)
     };
+
+    // A node that fetches counts as a broker unless it is a voter.
+    let is_broker = |id: &NodeId| {
+        *stage == Stage::Registration || (*stage == Stage::Fetch && !quorum.has_voter(*id))
+    };
     Finding {
         since: Some(Since::exactly(refusal.first)),
-        brokers: node
-            .iter()
-            .filter(|id| {
-                *stage == Stage::Registration || (*stage == Stage::Fetch && !quorum.has_voter(**id))
-            })
-            .map(|it| it.0)
-            .collect(),
-        ..found
+        brokers: Vec::from_iter(node.filter(is_broker).map(|id| id.0)),
+        ..finding
     }
 }
 
-/// `node 12 at 10.0.0.5 as 'User:kafka'`
-fn client(it: &Attempt) -> String {
-    let node = it
+/// Names the refused client, such as `node 12 at 10.0.0.5 as 'User:kafka'`.
+fn describe_client(attempt: &Attempt) -> String {
+    let node = attempt
         .node
         .map(|id| format!("node {id} at "))
         .unwrap_or_default();
-    match has_login(it) || it.stage == Stage::Authorization {
-        true => format!("{node}{} as '{}'", it.address, it.principal),
-        false => format!("{node}{}", it.address),
+    if is_authenticated(attempt) || attempt.stage == Stage::Authorization {
+        format!("{node}{} as '{}'", attempt.address, attempt.principal)
+    } else {
+        format!("{node}{}", attempt.address)
     }
 }
 
-fn has_login(attempt: &Attempt) -> bool {
+fn is_authenticated(attempt: &Attempt) -> bool {
     !attempt.principal.is_empty() && attempt.principal != Principal::default().to_string()
 }
 
-/// What the controller has refused, and the advice. The advice has no text of the client.
-fn words(attempt: &Attempt) -> (&'static str, &'static str) {
+/// Returns the noun for what the controller has refused, and the advice. The advice contains no
+/// text that the client has sent.
+fn noun_and_advice(attempt: &Attempt) -> (&'static str, &'static str) {
     match attempt.stage {
         Stage::Connection => (
             "connection",
@@ -131,7 +155,7 @@ fn words(attempt: &Attempt) -> (&'static str, &'static str) {
              listener.security.protocol.map, its sasl.mechanism.controller.protocol, and its \
              sasl.jaas.config for that listener.",
         ),
-        Stage::Authorization if !has_login(attempt) => (
+        Stage::Authorization if !is_authenticated(attempt) => (
             "request",
             "If the client is yours, give it a client certificate or SASL credentials, and add an \
              ACL for that principal. Brokers and controllers need CLUSTER_ACTION, or an entry in \

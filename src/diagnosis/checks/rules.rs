@@ -1,5 +1,5 @@
-//! Advice on the rules that only a kraftd controller has: demotion, limits, disks, crashes and
-//! comparisons.
+//! Advice on the safeguards that only a kraftd controller has: demotion, partition limits, replaced
+//! disks, crash detection and replica comparisons.
 
 use kraftd_core::controller::configs::own;
 use kraftd_core::controller::levels::metadata_version;
@@ -19,23 +19,27 @@ use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::{Finding, Severity};
 use crate::remedies::Action;
 
-/// From this share of a limit on, there is a warning.
-const NEAR_PERCENT: usize = 90;
+/// The share of a partition limit from which `partition-limit` is reported.
+const LIMIT_WARN_PERCENT: usize = 90;
 
 impl<'a> Subject<'a> {
+    /// The safeguard configs as the active controller applies them.
     pub(crate) fn policy(&self) -> SafeguardPolicy<'a> {
         SafeguardPolicy::resolve(self.image(), self.quorum())
     }
 
+    /// The rules by which the active controller elects partition leaders.
     pub(crate) fn rules(&self) -> Rules<'a> {
         self.quorum().rules(self.image())
     }
 
-    /// A dynamic value, or else that in the file of the leader.
-    fn setting(&self, key: &str) -> Option<&'a str> {
+    /// The value of a safeguard config: the dynamic one, or else the active controller's static
+    /// one. An empty value counts as none.
+    fn safeguard_config(&self, key: &str) -> Option<&'a str> {
         self.policy().value(key).filter(|text| !text.is_empty())
     }
 
+    /// The notes of one kind that the active controller, or this process, has about brokers.
     pub(crate) fn notes(
         &self,
         kind: NoteKind,
@@ -43,9 +47,10 @@ impl<'a> Subject<'a> {
         self.quorum()
             .notes
             .iter()
-            .filter(move |it| it.kind() == kind)
+            .filter(move |noted| noted.kind() == kind)
     }
 
+    /// Whether the controller is configured to move leadership off sick brokers.
     pub(crate) fn has_failover(&self) -> bool {
         self.policy().sick_action() == safeguards::SickBrokerAction::Failover
     }
@@ -56,7 +61,7 @@ impl<'a> Subject<'a> {
 }
 
 pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    let found = [
+    let checks = [
         new_disks,
         unknown_disks,
         trusted_disks,
@@ -68,13 +73,13 @@ pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
         unwatched,
         crate::protections::finding,
         super::first_acl::finding,
-    ]
-    .map(|it| it(subject));
-    found.into_iter().flatten().chain(unqueried(subject))
+    ];
+    let findings = checks.map(|check| check(subject));
+    findings.into_iter().flatten().chain(unqueried(subject))
 }
 
-/// With the command that removes a dynamic value.
-fn reminder(subject: &Subject<'_>, key: &str, finding: Finding) -> Finding {
+/// Gives the finding the command that removes the config `key`, if that config is dynamic.
+fn with_config_removal(subject: &Subject<'_>, key: &str, finding: Finding) -> Finding {
     let removal = Action::DeleteConfigs(own::place(subject.image(), key), vec![key.to_owned()]);
     let is_dynamic = own::stored(subject.image(), key).is_some();
     Finding {
@@ -83,39 +88,44 @@ fn reminder(subject: &Subject<'_>, key: &str, finding: Finding) -> Finding {
     }
 }
 
+/// Reports the brokers with a new disk whose replicas could otherwise lead an offline partition.
 fn new_disks(subject: &Subject<'_>) -> Option<Finding> {
-    let waits = |id: &i32| {
-        let mut offline = subject.image().partitions_without_leader();
-        offline.any(
+    let image = subject.image();
+    let has_held_replica = |id: &i32| {
+        image.partitions_without_leader().any(
             |FoundPartition {
                  state: partition, ..
              }| {
-                let candidates = [partition.isr(), partition.elr(), partition.last_known_elr()];
+                let candidate_sets = [partition.isr(), partition.elr(), partition.last_known_elr()];
                 // A reassignment can leave a former replica among the eligible ones.
                 partition.replicas().contains(id)
-                    && candidates.iter().any(|it| it.contains(id))
-                    && !subject.image().has_online_replica(partition, *id)
+                    && candidate_sets.iter().any(|set| set.contains(id))
+                    && !image.has_online_replica(partition, *id)
             },
         )
     };
-    let brokers = Vec::from_iter(
-        subject
-            .notes(NoteKind::NewDisk)
-            .map(|it| it.broker.0)
-            .filter(waits),
-    );
-    let who = (!brokers.is_empty()).then(|| brokers_have(&brokers))?;
+    let with_new_disk = subject.notes(NoteKind::NewDisk).map(|noted| noted.broker.0);
+    let brokers = Vec::from_iter(with_new_disk.filter(has_held_replica));
+    if brokers.is_empty() {
+        return None;
+    }
+
+    let who = brokers_have(&brokers);
     let text = format!(
         "{who} a new disk. The replicas on it are not elected, because an empty leader would make \
          the other replicas truncate their messages."
     );
-    let compared = subject.notes(NoteKind::ComparedOnHold);
-    let numbers = compared.filter(|it| brokers.contains(&it.broker.0));
-    let numbers = String::from_iter(numbers.map(|it| format!("One example is {}. ", it.note)));
+
+    let comparisons = subject
+        .notes(NoteKind::ComparedOnHold)
+        .filter(|noted| brokers.contains(&noted.broker.0));
+    let example_sentences =
+        String::from_iter(comparisons.map(|noted| format!("One example is {}. ", noted.note)));
     let advice = format!(
-        "{numbers}Bring the old disk back, or elect another replica with `kraftd elect`. Do not \
-         enable unclean elections: the empty replica could become leader. If the new disk is a \
-         copy of the old one, or you keep both, see docs/guide/emergencies.md#a-disk-was-replaced."
+        "{example_sentences}Bring the old disk back, or elect another replica with `kraftd \
+         elect`. Do not enable unclean elections: the empty replica could become leader. If the \
+         new disk is a copy of the old one, or you keep both, see \
+         docs/guide/emergencies.md#a-disk-was-replaced."
     );
     Some(Finding {
         brokers,
@@ -123,28 +133,37 @@ fn new_disks(subject: &Subject<'_>) -> Option<Finding> {
     })
 }
 
-/// A replica without a directory id is held only if its broker replaces all registered directories.
+/// Reports brokers on which the controller cannot recognize a replaced disk. A replica without a
+/// directory id is held offline only if its broker replaces all registered directories.
 fn unknown_disks(subject: &Subject<'_>) -> Option<Finding> {
-    let (image, quorum) = (subject.image(), subject.quorum());
-    quorum
-        .leader
-        .filter(|it| !quorum.java_voters.contains(it) && image.brokers().len() > 1)
-        .filter(|_| !subject.policy().is_off_by_opt_out(TRUSTED_DISKS))?;
-    let blind = image.brokers().values().filter(|it| {
-        let load = subject.counts.brokers.get(&it.id.0);
-        it.directories.len() != 1 && load.is_some_and(Load::has_replicas_without_directory)
+    let image = subject.image();
+    let quorum = subject.quorum();
+    let is_led_by_kraftd = !quorum.java_voters.contains(&quorum.leader?);
+    if !is_led_by_kraftd
+        || image.brokers().len() <= 1
+        || subject.policy().is_off_by_opt_out(TRUSTED_DISKS)
+    {
+        return None;
+    }
+
+    let unprotected = image.brokers().values().filter(|broker| {
+        let load = subject.counts.brokers.get(&broker.id.0);
+        broker.directories.len() != 1 && load.is_some_and(Load::has_replicas_without_directory)
     });
-    let brokers = Vec::from_iter(blind.map(|it| it.id.0));
-    let who = (!brokers.is_empty()).then(|| brokers_have(&brokers))?;
+    let brokers = Vec::from_iter(unprotected.map(|broker| broker.id.0));
+    if brokers.is_empty() {
+        return None;
+    }
+
+    let who = brokers_have(&brokers);
     let text = format!(
         "{who} replicas without a directory id, so a replica on an empty disk could become leader \
          and erase the other replicas."
     );
-    let advice = match metadata_version(image).directory_assignment() {
-        true => {
-            "Restart these brokers, one at a time: a broker reports its directories when it starts."
-        }
-        false => "Upgrade metadata.version to 3.7-IV2 or newer.",
+    let advice = if metadata_version(image).directory_assignment() {
+        "Restart these brokers, one at a time: a broker reports its directories when it starts."
+    } else {
+        "Upgrade metadata.version to 3.7-IV2 or newer."
     };
     Some(Finding {
         brokers,
@@ -153,18 +172,20 @@ fn unknown_disks(subject: &Subject<'_>) -> Option<Finding> {
 }
 
 fn trusted_disks(subject: &Subject<'_>) -> Option<Finding> {
-    // A value in the file is a lasting choice, and so is one without the protections.
+    // Only a dynamic value needs a reminder. A static one is a lasting choice, and so is any value
+    // while the protections are off.
     let policy = subject.policy();
     let value = policy
         .dynamic(TRUSTED_DISKS)
         .filter(|list| !list.is_empty() && policy.protections_enabled())?;
+
     let text = format!(
         "A replica on an empty disk may become leader and erase the other replicas, because of \
          {TRUSTED_DISKS}={}.",
         quote(value)
     );
     let advice = "Once the replicas on the copied disks lead their partitions, remove the config:";
-    Some(reminder(
+    Some(with_config_removal(
         subject,
         TRUSTED_DISKS,
         Finding::advice(Check::DisksTrusted, text, advice),
@@ -173,23 +194,27 @@ fn trusted_disks(subject: &Subject<'_>) -> Option<Finding> {
 
 fn demoted(subject: &Subject<'_>) -> Option<Finding> {
     let brokers = Vec::from_iter(subject.demoted().ids());
-    let who = (!brokers.is_empty()).then(|| brokers_have(&brokers))?;
-    let led = brokers
+    if brokers.is_empty() {
+        return None;
+    }
+
+    let who = brokers_have(&brokers);
+    let loads = brokers
         .iter()
-        .filter_map(|id| subject.counts.brokers.get(id))
-        .map(|it| it.leaders);
-    let text = match led.sum::<usize>() {
+        .filter_map(|id| subject.counts.brokers.get(id));
+    let text = match loads.map(|load| load.leaders).sum::<usize>() {
         0 => format!("{who} been demoted."),
-        left => format!(
+        remaining_leaders => format!(
             "{who} been demoted, but {} of the partition leaders are still there.",
-            number(left)
+            number(remaining_leaders)
         ),
     };
     let advice = format!(
         "A partition without another in-sync replica keeps its leader. To end the demotion, remove \
          the config {DEMOTED}."
     );
-    Some(reminder(
+
+    Some(with_config_removal(
         subject,
         DEMOTED,
         Finding {
@@ -199,26 +224,27 @@ fn demoted(subject: &Subject<'_>) -> Option<Finding> {
     ))
 }
 
-/// A pattern such as `prod-*` is valid, but protects no topic `prod-orders`.
+/// Reports the patterns of protected topics that match no topic. A pattern such as `prod-*` is
+/// valid, but does not protect the topic `prod-orders`.
 fn unused_patterns(subject: &Subject<'_>) -> Option<Finding> {
-    let setting = subject.setting(PROTECTED_TOPICS)?;
-    let patterns = subject.counts.matches.unused(subject.image(), setting);
-    let unused = examples(
-        &Vec::from_iter(patterns.iter().map(|it| quote(it))),
-        patterns.len(),
-    );
+    let configured = subject.safeguard_config(PROTECTED_TOPICS)?;
+    let patterns = subject.counts.matches.unused(subject.image(), configured);
+
+    let quoted = Vec::from_iter(patterns.iter().map(|pattern| quote(pattern)));
+    let unused = examples(&quoted, patterns.len());
     let text = format!("No topic matches this part of {PROTECTED_TOPICS}: {unused}.");
     let advice = "Use comma-separated regular expressions that match whole topic names, as in \
         prod-.*,orders.";
     (!patterns.is_empty()).then(|| Finding::advice(Check::ProtectionUnused, text, advice))
 }
 
-fn near_limit(subject: &Subject<'_>, key: &str, count: usize, what: String) -> Option<Finding> {
-    let max: usize = subject.setting(key)?.parse().ok()?;
-    let text = format!("{what}; {key} is {}.", number(max));
+/// Reports that `count` is near the limit in the config `key`. `usage` starts the text.
+fn near_limit(subject: &Subject<'_>, key: &str, count: usize, usage: String) -> Option<Finding> {
+    let max: usize = subject.safeguard_config(key)?.parse().ok()?;
+    let text = format!("{usage}; {key} is {}.", number(max));
     let advice = "The controller refuses partitions beyond the limit. Delete topics, add brokers, \
          or raise the limit.";
-    (count * 100 >= max.saturating_mul(NEAR_PERCENT))
+    (count * 100 >= max.saturating_mul(LIMIT_WARN_PERCENT))
         .then(|| Finding::advice(Check::PartitionLimit, text, advice))
 }
 
@@ -232,13 +258,11 @@ fn partitions(subject: &Subject<'_>) -> Option<Finding> {
     )
 }
 
+/// Checks the limit of replicas for each broker at the broker that has the most.
 fn replicas(subject: &Subject<'_>) -> Option<Finding> {
-    let (count, id) = subject
-        .counts
-        .brokers
-        .iter()
-        .map(|(id, it)| (Load::replicas(it), *id))
-        .max()?;
+    let loads = subject.counts.brokers.iter();
+    let (count, id) = loads.map(|(id, load)| (load.replicas(), *id)).max()?;
+
     let finding = near_limit(
         subject,
         BROKER_PARTITIONS_MAX,
@@ -251,35 +275,38 @@ fn replicas(subject: &Subject<'_>) -> Option<Finding> {
     })
 }
 
+/// Reports the configured safeguards that a Java voter would ignore as the active controller.
 fn ignored(subject: &Subject<'_>) -> Option<Finding> {
     let keys = Vec::from_iter(
         own::RULES
             .into_iter()
-            .filter(|key| subject.setting(key).is_some())
+            .filter(|key| subject.safeguard_config(key).is_some())
             .filter(|key| *key != SICK_ACTION || subject.has_failover()),
     );
-    let java = &subject.quorum().java_voters;
+    let java_voters = &subject.quorum().java_voters;
+
     let text = format!(
         "{} {} {} the Java controller, which ignores {}.",
-        form(java.len(), "Voter", "Voters"),
-        list(java),
-        form(java.len(), "runs", "run"),
+        form(java_voters.len(), "Voter", "Voters"),
+        list(java_voters),
+        form(java_voters.len(), "runs", "run"),
         list(&keys)
     );
     let advice = "These configs take effect only while the active controller is kraftd.";
-    (!keys.is_empty() && !java.is_empty())
+    (!keys.is_empty() && !java_voters.is_empty())
         .then(|| Finding::advice(Check::IgnoredByJava, text, advice))
 }
 
-/// Why the controller cannot query a broker, and the cure. `detail` is the sentence of the note.
-fn obstacle(kind: NoteKind, detail: &str) -> (String, String) {
-    // A right for clients without a login would be a right for everyone.
-    let allow = || {
+/// Returns why the controller cannot query a broker, and the fix. `detail` is the text of the note.
+fn query_failure_and_fix(kind: NoteKind, detail: &str) -> (String, String) {
+    // An ACL for unauthenticated clients would apply to everyone, so credentials come first.
+    let grant_access = || {
         format!(
             "Give the controllers their own credentials through {BROKER_CLIENT_CONFIG}, and add \
              only the ACLs that `kraftd protections` prints for that principal"
         )
     };
+
     match kind {
         NoteKind::NoListener if detail.is_empty() => (
             "no PLAINTEXT listener".to_owned(),
@@ -298,13 +325,13 @@ fn obstacle(kind: NoteKind, detail: &str) -> (String, String) {
         ),
         NoteKind::QueryDenied => (
             format!("denied the controller access to the topic {detail}"),
-            allow(),
+            grant_access(),
         ),
         NoteKind::Unidentified => (
             "denied the request with which the controller verifies the id of a broker older than \
              Kafka 4.4"
                 .to_owned(),
-            allow(),
+            grant_access(),
         ),
         NoteKind::QueryThrottled => (
             "throttled the controller's queries during an election".to_owned(),
@@ -322,26 +349,33 @@ fn obstacle(kind: NoteKind, detail: &str) -> (String, String) {
     }
 }
 
-/// One finding for each kind of obstacle, with the details of its first broker.
+/// Reports the brokers that the controller cannot query for a replica comparison: one finding for
+/// each kind of failure, with the details of its first broker.
 fn unqueried(subject: &Subject<'_>) -> Vec<Finding> {
     use NoteKind::*;
+
     if subject.policy().compare_ms() == 0 {
         return Vec::new();
     }
-    let finding = |kind| {
-        let (cause, cure) = obstacle(kind, &subject.notes(kind).next()?.note.to_string());
-        subject
-            .image()
-            .partitions()
-            .find(|it| it.state.replicas().len() > 1)?;
-        let brokers = Vec::from_iter(subject.notes(kind).map(|it| it.broker.0));
+
+    let finding_for_kind = |kind| {
+        let first_note = subject.notes(kind).next()?.note.to_string();
+        let (cause, fix) = query_failure_and_fix(kind, &first_note);
+
+        // Without a partition that has several replicas, there is nothing to compare.
+        let mut partitions = subject.image().partitions();
+        if !partitions.any(|partition| partition.state.replicas().len() > 1) {
+            return None;
+        }
+
+        let brokers = Vec::from_iter(subject.notes(kind).map(|noted| noted.broker.0));
         let text = format!(
             "{} {cause}, so an election after a crash can erase messages of the most complete \
              replica.",
             brokers_have(&brokers)
         );
         let advice = format!(
-            "{cure}; see docs/protection-rules.md#access-to-the-brokers. A controller reads \
+            "{fix}; see docs/protection-rules.md#access-to-the-brokers. A controller reads \
              kraftd.broker.client.* and the client config only at startup. {COMPARE_MS}=0 turns \
              these queries off."
         );
@@ -350,6 +384,7 @@ fn unqueried(subject: &Subject<'_>) -> Vec<Finding> {
             ..Finding::advice(Check::ComparisonBlind, text, &advice)
         })
     };
+
     let kinds = [
         NoListener,
         QueryRejected,
@@ -358,14 +393,23 @@ fn unqueried(subject: &Subject<'_>) -> Vec<Finding> {
         QueryThrottled,
         QueryFailed,
     ];
-    kinds.into_iter().filter_map(finding).collect()
+    kinds.into_iter().filter_map(finding_for_kind).collect()
 }
 
+/// Reports the brokers whose crash the controller cannot detect, because it reaches none of their
+/// listeners.
 fn unwatched(subject: &Subject<'_>) -> Option<Finding> {
     let notes = subject.notes(NoteKind::Unwatched);
-    let brokers = Vec::from_iter(notes.clone().map(|it| it.broker.0));
-    let who = (!brokers.is_empty()).then(|| brokers_have(&brokers))?;
-    let addresses = examples(&Vec::from_iter(notes.map(|it| &it.note)), brokers.len());
+    let brokers = Vec::from_iter(notes.clone().map(|noted| noted.broker.0));
+    if brokers.is_empty() {
+        return None;
+    }
+
+    let who = brokers_have(&brokers);
+    let addresses = examples(
+        &Vec::from_iter(notes.map(|noted| &noted.note)),
+        brokers.len(),
+    );
     let text = format!(
         "{who} no listener that the controller can reach ({addresses}), so a crash is noticed only \
          after the session timeout."

@@ -1,4 +1,4 @@
-//! The function of each rule in the table of checks.
+//! Runs the rules that the table of checks names, in their order.
 
 use super::table::Rule;
 use crate::acceptance::Acceptance;
@@ -7,7 +7,7 @@ use crate::facts::subject::Subject;
 use crate::facts::survey::{Scope, Survey};
 use crate::finding::Finding;
 
-/// What a rule reads.
+/// The input of every rule: the cluster, and what was derived from it once for all rules.
 #[derive(Clone, Copy)]
 pub(crate) struct Input<'a> {
     pub(crate) subject: &'a Subject<'a>,
@@ -16,75 +16,92 @@ pub(crate) struct Input<'a> {
     pub(crate) acceptance: &'a Acceptance,
 }
 
-/// When a rule runs, and which of its findings a question about one topic or broker gets.
+/// When a rule runs, and which of its findings are kept if the scope is one topic or broker.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Reach {
-    /// Also without metadata. Its findings concern every question.
+enum ScopeFilter {
+    /// The rule also runs without metadata, and its findings concern every scope.
     Always,
-    /// The rule selects its findings itself.
-    Selects,
-    /// Those that name the topic or the broker.
-    Named,
+    /// The rule needs metadata, and selects the findings for the scope itself.
+    ByRule,
+    /// The rule needs metadata. Only its findings that name the topic or the broker are kept.
+    ByName,
 }
 
-type Run = fn(Input<'_>, &mut Vec<Finding>);
+/// Runs one rule, which adds its findings to those of the earlier rules.
+type RuleFn = fn(Input<'_>, &mut Vec<Finding>);
 
 macro_rules! rules {
-    ($($rule:ident $reach:ident $run:expr;)*) => {
+    ($($rule:ident $filter:ident $run:expr;)*) => {
         // A new rule does not compile without its row.
         const _: fn(Rule) = |rule| match rule { $(Rule::$rule)|* => () };
 
-        const RULES: &[(Rule, Reach, Run)] = &[$((Rule::$rule, Reach::$reach, $run),)*];
+        const RULES: &[(Rule, ScopeFilter, RuleFn)] =
+            &[$((Rule::$rule, ScopeFilter::$filter, $run),)*];
     };
 }
 
 // The rules run in this order. Each may change the findings of those before it.
 rules! {
-    Quorum Always |at, all| all.extend(super::quorum::findings(at.subject.facts, at.subject.now));
-    Source Always |at, all| all.extend(super::source::findings(at.subject));
-    Agreement Always |at, all| all.extend(super::agreement::findings(at.subject));
-    Trouble Selects |at, all| all.extend(super::trouble::findings(at.subject, at.survey));
-    Frozen Selects |at, all| all.extend(frozen::findings(at.subject, &at.context.lost_brokers));
-    Topics Selects |at, all| {
-        all.extend(super::topics::findings(at.subject, at.survey, at.acceptance));
+    Quorum Always |input, out| {
+        out.extend(super::quorum::findings(input.subject.facts, input.subject.now));
     };
-    Moves Named |at, all| all.extend(super::moves::findings(at.subject, at.survey));
-    Cluster Named |at, all| all.extend(super::cluster::findings(at.subject));
-    Settings Named |at, all| all.extend(super::settings::findings(at.subject));
-    Safeguards Named |at, all| all.extend(super::rules::findings(at.subject));
-    Upgrades Named |at, all| all.extend(super::upgrades::findings(at.subject));
-    Outages Named |at, all| all.extend(super::outages::findings(at.subject));
-    Responses Selects |at, all| all.extend(super::outages::unresponsive::findings(at.subject));
-    Conflicts Selects |at, all| all.extend(super::conflicts::findings(at.subject));
-    VoterLists Selects |at, all| all.extend(super::voter_lists::finding(at.subject));
-    Limits Selects |at, all| all.extend(super::limits::findings(at.subject));
-    InForce Selects |at, all| all.extend(super::in_force::findings(at.subject));
-    Listeners Selects |at, all| super::listeners::add_findings(at.subject, at.acceptance, all);
-    Causes Selects |at, all| super::causes::connect(at.subject, all);
-    SecondProcess Selects |at, all| super::second_process::add_findings(at.subject, all);
+    Source Always |input, out| out.extend(super::source::findings(input.subject));
+    Agreement Always |input, out| out.extend(super::agreement::findings(input.subject));
+    Trouble ByRule |input, out| out.extend(super::trouble::findings(input.subject, input.survey));
+    Frozen ByRule |input, out| {
+        out.extend(frozen::findings(input.subject, &input.context.lost_brokers));
+    };
+    Topics ByRule |input, out| {
+        out.extend(super::topics::findings(input.subject, input.survey, input.acceptance));
+    };
+    Moves ByName |input, out| out.extend(super::moves::findings(input.subject, input.survey));
+    Cluster ByName |input, out| out.extend(super::cluster::findings(input.subject));
+    Settings ByName |input, out| out.extend(super::settings::findings(input.subject));
+    Safeguards ByName |input, out| out.extend(super::rules::findings(input.subject));
+    Upgrades ByName |input, out| out.extend(super::upgrades::findings(input.subject));
+    Outages ByName |input, out| out.extend(super::outages::findings(input.subject));
+    Responses ByRule |input, out| out.extend(super::outages::unresponsive::findings(input.subject));
+    Conflicts ByRule |input, out| out.extend(super::conflicts::findings(input.subject));
+    VoterLists ByRule |input, out| out.extend(super::voter_lists::finding(input.subject));
+    Limits ByRule |input, out| out.extend(super::limits::findings(input.subject));
+    InForce ByRule |input, out| out.extend(super::in_force::findings(input.subject));
+    Listeners ByRule |input, out| {
+        super::listeners::add_findings(input.subject, input.acceptance, out);
+    };
+    Causes ByRule |input, out| super::causes::connect(input.subject, out);
+    SecondProcess ByRule |input, out| super::second_process::add_findings(input.subject, out);
 }
 
+/// Runs all rules, and returns their findings for the requested scope.
 pub(crate) fn run_rules(input: Input<'_>) -> Vec<Finding> {
-    let (subject, mut all) = (input.subject, Vec::new());
-    let is_named = |found: &Finding| match subject.scope {
+    let subject = input.subject;
+    let names_scope = |finding: &Finding| match subject.scope {
         Scope::Cluster => true,
-        Scope::Topic(name) => found.topics.iter().any(|topic| **topic == *name),
-        Scope::Broker(id) => found.brokers.contains(&id),
+        Scope::Topic(name) => finding.topics.iter().any(|topic| **topic == *name),
+        Scope::Broker(id) => finding.brokers.contains(&id),
     };
-    for &(rule, reach, run) in RULES {
-        if reach != Reach::Always && !subject.facts.source.has_metadata() {
+
+    let mut findings = Vec::new();
+    for &(rule, filter, run) in RULES {
+        if filter != ScopeFilter::Always && !subject.facts.source.has_metadata() {
             continue;
         }
-        let earlier = all.len();
-        run(input, &mut all);
-        let new = all.split_off(earlier);
-        // A newer controller can report any check of itself.
-        let is_own = |found: &Finding| found.check.rules().contains(&rule) || rule == Rule::Quorum;
-        debug_assert!(new.iter().all(is_own), "{rule:?} is missing in a row");
-        all.extend(
-            new.into_iter()
-                .filter(|found| reach != Reach::Named || is_named(found)),
+
+        let earlier_count = findings.len();
+        run(input, &mut findings);
+        let added = findings.split_off(earlier_count);
+
+        // The table must list this rule for each check that it reports. The quorum rule is exempt:
+        // it passes on what controllers report of themselves, and a newer one can report any check.
+        let is_declared =
+            |finding: &Finding| finding.check.rules().contains(&rule) || rule == Rule::Quorum;
+        debug_assert!(
+            added.iter().all(is_declared),
+            "{rule:?} is missing in a row"
         );
+
+        let is_in_scope = |finding: &Finding| filter != ScopeFilter::ByName || names_scope(finding);
+        findings.extend(added.into_iter().filter(is_in_scope));
     }
-    all
+    findings
 }

@@ -9,21 +9,31 @@ use crate::facts::quorum::QuorumView;
 use crate::facts::subject::Subject;
 use crate::finding::{Finding, Severity};
 
-/// The roles can be reversed: the empty process has won the id after a crash of the broker.
+/// Whether the refused process may be the one with the broker's data. That happens if a process
+/// with an empty disk has won the id after a crash of the broker.
 pub(crate) fn may_have_the_data(quorum: &QuorumView, noted: &BrokerNote) -> bool {
     quorum.has_note(noted.broker, NoteKind::NewDisk)
 }
 
+/// Builds the finding from the controller's note, whose text is the address of the second process.
 pub(crate) fn finding(image: &Image, noted: &BrokerNote) -> Finding {
-    let (id, address) = (noted.broker, noted.note.to_string());
-    let own = image.broker(id).and_then(|broker| broker.endpoints.first());
-    let own = own.map(|first| format!("{}:{}", quote(&first.host), first.port));
-    let place = match own.filter(|_| !address.is_empty()) {
-        Some(own) if own == address => format!(": both advertise {own}"),
-        Some(own) => format!(": it advertises {address}, and the broker {own}"),
-        None => String::new(),
+    let id = noted.broker;
+    let address = noted.note.to_string();
+    let endpoint = image.broker(id).and_then(|broker| broker.endpoints.first());
+    let broker_address =
+        endpoint.map(|endpoint| format!("{}:{}", quote(&endpoint.host), endpoint.port));
+    let addresses = match broker_address {
+        Some(registered) if !address.is_empty() => {
+            if registered == address {
+                format!(": both advertise {registered}")
+            } else {
+                format!(": it advertises {address}, and the broker {registered}")
+            }
+        }
+        _ => String::new(),
     };
-    let text = format!("A second process has the node.id of broker {id}{place}.");
+
+    let text = format!("A second process has the node.id of broker {id}{addresses}.");
     let advice = format!(
         "Keep broker {id} running: if it stops, the second process would get the id without the \
          data. Stop the process that keeps logging DUPLICATE_BROKER_REGISTRATION. Do not format \
@@ -36,29 +46,32 @@ pub(crate) fn finding(image: &Image, noted: &BrokerNote) -> Finding {
     }
 }
 
-/// Each new finding comes first, and the others about its broker advise no restart.
+/// Adds a finding for each second process. It becomes as severe as the other findings about its
+/// broker, so that it comes first, and those no longer advise a restart.
 pub(crate) fn add_findings(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
     for noted in subject.notes(NoteKind::SecondProcess) {
-        let (id, mut new) = (noted.broker.0, finding(subject.image(), noted));
+        let id = noted.broker.0;
+        let mut new_finding = finding(subject.image(), noted);
         if may_have_the_data(subject.quorum(), noted) {
-            new.advice = format!(
+            new_finding.advice = format!(
                 "The registered process runs on a new disk, so the refused process may have the \
                  old disk of broker {id}. Keep its directories, and see the finding about the disk."
             );
-            findings.push(new);
+            findings.push(new_finding);
             continue;
         }
+
         for other in findings
             .iter_mut()
             .filter(|other| other.brokers.contains(&id))
         {
-            new.severity = new.severity.min(other.severity);
+            new_finding.severity = new_finding.severity.min(other.severity);
             if other.check.has(Trait::Restarts) {
                 other.remedies.clear();
                 other.advice =
                     format!("First stop the second process with node.id {id}, then check again.");
             }
         }
-        findings.push(new);
+        findings.push(new_finding);
     }
 }

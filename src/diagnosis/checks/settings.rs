@@ -1,4 +1,4 @@
-//! Advice on settings of brokers that have no effect, or that block Kafka's tool.
+//! Advice on broker configs that have no effect, or that block `kafka-configs.sh`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,193 +21,228 @@ use crate::finding::Finding;
 use crate::remedies::Action;
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    let found = [invalid, not_dynamic, tool_blocked].map(|it| it(subject.image()));
-    found.into_iter().flatten().chain(in_vain(subject))
+    let findings = [invalid, not_dynamic, tool_blocked].map(|check| check(subject.image()));
+    findings.into_iter().flatten().chain(in_vain(subject))
 }
 
-/// A key and its value.
-type Line = (String, String);
-
-/// A line in the file of a broker, and the line that counts instead. Both may say the same.
+/// A config key with its value.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Replaced {
-    winner: Winner,
-    written: Line,
-    effective: Line,
+struct Property {
+    key: String,
+    value: String,
 }
 
-/// `leader` has the settings of the active controller.
-fn replaced(settings: &Settings, leader: Option<&ControllerSettings>) -> Vec<Replaced> {
-    let dynamic = settings.overridden.iter().cloned().map(|line| Replaced {
-        winner: if line.is_of_cluster {
-            Winner::Cluster
-        } else {
-            Winner::Broker
-        },
-        written: (line.key, line.value),
-        effective: (line.winning_key, line.winning_value),
-    });
-    let misplaced = settings
-        .values
-        .iter()
-        .filter(|line| line.is_in_file && OF_CONTROLLER.contains(&&*line.key));
-    let misplaced = misplaced.filter_map(|line| {
-        Some(Replaced {
-            winner: Winner::Controller,
-            written: (line.key.clone(), line.value.clone()),
-            effective: (
-                line.key.clone(),
-                leader?.get(&line.key).cloned().unwrap_or_default(),
-            ),
-        })
-    });
-    dynamic.chain(misplaced).collect()
+impl Property {
+    /// The value in a form that is equal for properties with the same effect, such as 1 hour and
+    /// 3600000 ms.
+    fn normalized_value(&self) -> String {
+        let unit_ms = match self.key.rsplit('.').next() {
+            Some("hours") => 3_600_000.0,
+            Some("minutes") => 60_000.0,
+            _ => 1.0,
+        };
+        match self.value.parse::<f64>() {
+            Ok(number) => (number * unit_ms).max(-1.0).to_string(),
+            Err(_) => self.value.to_lowercase().replace(' ', ""),
+        }
+    }
+
+    /// Formats the property as `key=value` for the text of a finding.
+    fn quoted(&self) -> String {
+        format!("{}={}", quote(&self.key), quote(&self.value))
+    }
 }
 
-/// What counts instead of the file of a broker.
+/// A property in a broker's `server.properties`, and the one that applies instead. Both may have
+/// the same effect.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Override {
+    source: OverrideSource,
+    written: Property,
+    effective: Property,
+}
+
+/// Where the value comes from that applies instead of a broker's static config.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Winner {
-    /// A dynamic value of that broker.
+enum OverrideSource {
+    /// A dynamic config of that broker.
     Broker,
-    /// A dynamic value of all brokers.
+    /// A cluster-wide dynamic default.
     Cluster,
-    /// The file of the active controller, or its default.
+    /// The active controller's static config, or its default.
     Controller,
 }
 
-/// Equal for lines with the same effect, such as 1 hour and 3600000 ms.
-fn meaning((key, value): &Line) -> String {
-    let unit = match key.rsplit('.').next() {
-        Some("hours") => 3_600_000.0,
-        Some("minutes") => 60_000.0,
-        _ => 1.0,
-    };
-    match value.parse::<f64>() {
-        Ok(number) => (number * unit).max(-1.0).to_string(),
-        Err(_) => value.to_lowercase().replace(' ', ""),
-    }
+/// Lists the static configs of a broker for which another value applies: a dynamic one, or that of
+/// the active controller.
+fn overrides(settings: &Settings, active_controller: Option<&ControllerSettings>) -> Vec<Override> {
+    let by_dynamic_config = settings.overridden.iter().cloned().map(|config| Override {
+        source: if config.is_of_cluster {
+            OverrideSource::Cluster
+        } else {
+            OverrideSource::Broker
+        },
+        written: Property {
+            key: config.key,
+            value: config.value,
+        },
+        effective: Property {
+            key: config.winning_key,
+            value: config.winning_value,
+        },
+    });
+
+    let misplaced = settings
+        .values
+        .iter()
+        .filter(|config| config.is_in_file && OF_CONTROLLER.contains(&&*config.key));
+    let by_controller = misplaced.filter_map(|config| {
+        let controller_value = active_controller?
+            .get(&config.key)
+            .cloned()
+            .unwrap_or_default();
+        Some(Override {
+            source: OverrideSource::Controller,
+            written: Property {
+                key: config.key.clone(),
+                value: config.value.clone(),
+            },
+            effective: Property {
+                key: config.key.clone(),
+                value: controller_value,
+            },
+        })
+    });
+    by_dynamic_config.chain(by_controller).collect()
 }
 
-/// What the brokers' files say in vain.
+/// Reports the properties in the brokers' `server.properties` that have no effect, because a
+/// different value applies. Brokers with the same override share a finding.
 fn in_vain(subject: &Subject<'_>) -> Vec<Finding> {
-    let (facts, mut groups) = (subject.facts, BTreeMap::<_, BTreeSet<i32>>::new());
-    let leader = facts
+    let facts = subject.facts;
+    let active_controller = facts
         .quorum
         .leader
         .and_then(|id| facts.controller_settings.get(&id.0));
+    let mut brokers_by_override = BTreeMap::<_, BTreeSet<i32>>::new();
     for (id, settings) in facts.broker_settings(subject.image()) {
-        for line in replaced(settings, leader) {
-            if meaning(&line.written) != meaning(&line.effective) {
-                groups.entry(line).or_default().insert(id);
+        for overridden in overrides(settings, active_controller) {
+            if overridden.written.normalized_value() != overridden.effective.normalized_value() {
+                brokers_by_override
+                    .entry(overridden)
+                    .or_default()
+                    .insert(id);
             }
         }
     }
-    // Only the log shows all topics.
-    let is_calm = !subject.lacks(Need::Log)
+
+    // Only the metadata log shows all topics.
+    let all_in_sync = !subject.lacks(Need::Log)
         && Condition::ALL
             .into_iter()
-            .all(|it| subject.counts.of(it) == 0);
-    let found = groups.into_iter().map(|(replaced, ids)| {
-        let (winner, written, effective) =
-            (replaced.winner, &replaced.written, &replaced.effective);
-        let brokers = Vec::from_iter(ids);
-        let line = |it: &Line| format!("{}={}", quote(&it.0), quote(&it.1));
-        let (check, owner) = match winner {
-            Winner::Broker => (Check::SettingOverridden, "a dynamic config of the broker"),
-            Winner::Cluster => (Check::SettingOverridden, "a cluster-wide dynamic default"),
-            Winner::Controller => (Check::SettingMisplaced, "the active controller's value"),
-        };
-        let text = format!(
-            "{} {} in server.properties, but {owner} overrides it: {}.",
-            brokers_have(&brokers),
-            line(written),
-            if effective.1.is_empty() {
-                "none".to_owned()
-            } else {
-                line(effective)
-            }
-        );
-        let (advice, action) = cure(winner, written, effective, is_calm);
-        Finding {
-            brokers,
-            remedies: Vec::from_iter(action.map(Into::into)),
-            ..Finding::advice(check, text, advice)
-        }
-    });
-    found.collect()
+            .all(|condition| subject.counts.of(condition) == 0);
+
+    brokers_by_override
+        .into_iter()
+        .map(|(overridden, ids)| override_finding(&overridden, Vec::from_iter(ids), all_in_sync))
+        .collect()
 }
 
-/// Whether the key of a broker decides which messages stay.
+fn override_finding(overridden: &Override, brokers: Vec<i32>, all_in_sync: bool) -> Finding {
+    let (check, source) = match overridden.source {
+        OverrideSource::Broker => (Check::SettingOverridden, "a dynamic config of the broker"),
+        OverrideSource::Cluster => (Check::SettingOverridden, "a cluster-wide dynamic default"),
+        OverrideSource::Controller => (Check::SettingMisplaced, "the active controller's value"),
+    };
+    let effective = if overridden.effective.value.is_empty() {
+        "none".to_owned()
+    } else {
+        overridden.effective.quoted()
+    };
+    let text = format!(
+        "{} {} in server.properties, but {source} overrides it: {effective}.",
+        brokers_have(&brokers),
+        overridden.written.quoted()
+    );
+
+    let (advice, action) = advice_for_override(overridden, all_in_sync);
+    Finding {
+        brokers,
+        remedies: Vec::from_iter(action.map(Into::into)),
+        ..Finding::advice(check, text, advice)
+    }
+}
+
+/// Whether this broker config decides which messages are deleted.
 fn decides_deletion(key: &str) -> bool {
     let parts = ["retention", "cleanup.policy", "compaction.lag"];
     parts.iter().any(|part| key.contains(part))
 }
 
-/// A change of the minimum can stop writes, and clears the eligible leaders, unless `is_calm`.
-fn cure(
-    winner: Winner,
-    (key, value): &Line,
-    effective: &Line,
-    is_calm: bool,
-) -> (&'static str, Option<Action>) {
-    let is_lower = value.parse::<u32>().ok() < effective.1.parse().ok();
-    let advice = match winner {
+/// The advice for an overridden property, and a command if one is safe. A change of
+/// `min.insync.replicas` can stop writes and clears the eligible leader replicas, so it gets a
+/// command only if all partitions are in sync.
+fn advice_for_override(overridden: &Override, all_in_sync: bool) -> (&'static str, Option<Action>) {
+    let Property { key, value } = &overridden.written;
+    let is_lower = value.parse::<u32>().ok() < overridden.effective.value.parse().ok();
+
+    let advice = match overridden.source {
         _ if key == MIN_ISR && is_lower => {
             "Correct server.properties. With the lower minimum, acks=all writes would need fewer \
              replicas."
         }
-        Winner::Cluster if key == MIN_ISR && is_calm => {
-            let all = ConfigResource::all_brokers();
+        OverrideSource::Cluster if key == MIN_ISR && all_in_sync => {
+            let all_brokers = ConfigResource::all_brokers();
             let advice = "If server.properties is right, change the dynamic default. The change \
                           applies at once to all topics without an override. Such a topic needs \
                           more replicas than the new minimum, or it rejects acks=all during each \
                           broker restart:";
             return (
                 advice,
-                Some(Action::SetConfig(all, key.clone(), value.clone())),
+                Some(Action::SetConfig(all_brokers, key.clone(), value.clone())),
             );
         }
-        Winner::Cluster if key == MIN_ISR => {
+        OverrideSource::Cluster if key == MIN_ISR => {
             "If server.properties is right, change the dynamic default with kafka-configs.sh, but \
              only while the replicas of all topics are in sync."
         }
-        Winner::Broker | Winner::Cluster if decides_deletion(key) => {
+        OverrideSource::Broker | OverrideSource::Cluster if decides_deletion(key) => {
             "Correct server.properties. If you remove the dynamic config instead, brokers can \
              delete messages that they now retain."
         }
-        Winner::Broker | Winner::Cluster if key == UNCLEAN => {
+        OverrideSource::Broker | OverrideSource::Cluster if key == UNCLEAN => {
             "Correct server.properties. If you remove the dynamic config instead, the controllers' \
              server.properties decides whether unclean elections are enabled; the brokers' value \
              has no effect."
         }
-        Winner::Broker => {
+        OverrideSource::Broker => {
             "Correct server.properties or, if it is right, remove the dynamic config with \
              kafka-configs.sh --delete-config. Check first that the cluster has no dynamic default \
              for this config, which would apply next."
         }
-        Winner::Cluster => {
+        OverrideSource::Cluster => {
             "Correct server.properties or, if it is right, remove the dynamic config with \
              kafka-configs.sh --delete-config."
         }
-        Winner::Controller if key == DEFAULT_REPLICAS && is_lower => {
+        OverrideSource::Controller if key == DEFAULT_REPLICAS && is_lower => {
             "A broker uses this config only for topics that it creates automatically. Raise it in \
              the brokers' server.properties: with fewer replicas, fewer broker failures take a \
              partition offline or lose its messages."
         }
-        Winner::Controller if OF_NEW_TOPICS.contains(&&**key) => {
+        OverrideSource::Controller if OF_NEW_TOPICS.contains(&&**key) => {
             "A broker uses this config only for topics that it creates automatically. For other \
              new topics, set it in the controllers' server.properties, and restart them one at a \
              time."
         }
-        Winner::Controller if key.ends_with(".class.name") => {
+        OverrideSource::Controller if key.ends_with(".class.name") => {
             "Only a Java controller loads this class, and only if the class is set in the \
              controller's server.properties."
         }
-        Winner::Controller if key == UNCLEAN && value.eq_ignore_ascii_case("true") => {
+        OverrideSource::Controller if key == UNCLEAN && value.eq_ignore_ascii_case("true") => {
             "Remove the property from the brokers' server.properties. Do not copy it to the \
              controllers: there it would let all topics lose acknowledged messages."
         }
-        Winner::Controller => {
+        OverrideSource::Controller => {
             "If you want the brokers' value for the whole cluster, set it in the controllers' \
              server.properties, and restart them one at a time. Otherwise remove the property."
         }
@@ -215,72 +250,87 @@ fn cure(
     (advice, None)
 }
 
-/// A resource, a key and its value.
-type Setting<'a> = (ConfigResource, &'a str, &'a str);
+/// A dynamic config: its resource, its key and its value.
+type DynamicConfig<'a> = (ConfigResource, &'a str, &'a str);
 
-/// The defaults, and the settings of each registered broker.
-fn settings(image: &Image) -> impl Iterator<Item = Setting<'_>> {
+/// The cluster-wide dynamic defaults, and the dynamic configs of each registered broker.
+fn dynamic_configs(image: &Image) -> impl Iterator<Item = DynamicConfig<'_>> {
     let brokers = image.brokers().keys().map(|id| ConfigResource::broker(*id));
     let resources = [ConfigResource::all_brokers()].into_iter().chain(brokers);
     resources.flat_map(|resource| {
-        let pairs = image.config(&resource).into_iter().flat_map(|it| it.iter());
+        let pairs = image
+            .config(&resource)
+            .into_iter()
+            .flat_map(|configs| configs.iter());
         pairs.map(move |(key, value)| (resource.clone(), key, value))
     })
 }
 
-fn listed(settings: &[Setting<'_>]) -> String {
-    let texts = settings.iter().map(|(resource, key, value)| {
+/// Lists the first few configs for the text of a finding, without the values of secrets.
+fn describe_configs(configs: &[DynamicConfig<'_>]) -> String {
+    let texts = configs.iter().map(|(resource, key, value)| {
         let owner = match &*resource.name {
             "" => "all brokers".to_owned(),
             id => format!("broker {id}"),
         };
-        match keys::is_secret(BROKER, key) {
-            true => format!("{key} of {owner}"),
-            false => format!("{key}={} of {owner}", quote(value)),
+        if keys::is_secret(BROKER, key) {
+            format!("{key} of {owner}")
+        } else {
+            format!("{key}={} of {owner}", quote(value))
         }
     });
-    examples(&Vec::from_iter(texts), settings.len())
+    examples(&Vec::from_iter(texts), configs.len())
 }
 
+/// Reports the dynamic configs whose value the brokers cannot parse.
 fn invalid(image: &Image) -> Option<Finding> {
-    let found =
-        settings(image).filter(|(_, key, value)| why_unreadable(image, key, value).is_some());
-    let found = Vec::from_iter(found);
+    let invalid_configs = dynamic_configs(image)
+        .filter(|(_, key, value)| why_unreadable(image, key, value).is_some());
+    let invalid_configs = Vec::from_iter(invalid_configs);
+
     let text = format!(
         "A dynamic config has an invalid value, so brokers ignore it: {}.",
-        listed(&found)
+        describe_configs(&invalid_configs)
     );
     let advice = "The static config or Kafka's default applies instead, such as a retention of 7 \
                   days. Set a valid value with kafka-configs.sh.";
-    (!found.is_empty()).then(|| Finding::advice(Check::SettingInvalid, text, advice))
+    (!invalid_configs.is_empty()).then(|| Finding::advice(Check::SettingInvalid, text, advice))
 }
 
+/// Reports the read-only configs that are set dynamically.
 fn not_dynamic(image: &Image) -> Option<Finding> {
-    let is_read_only = |key| keys::find(key).is_some_and(|it| it.mode == Mode::ReadOnly);
-    let found = Vec::from_iter(settings(image).filter(|it| is_read_only(it.1)));
+    let is_read_only =
+        |key| keys::find(key).is_some_and(|definition| definition.mode == Mode::ReadOnly);
+    let read_only_configs =
+        Vec::from_iter(dynamic_configs(image).filter(|(_, key, _)| is_read_only(*key)));
+
     let text = format!(
         "A read-only config is set dynamically, so brokers ignore it: {}.",
-        listed(&found)
+        describe_configs(&read_only_configs)
     );
     let advice = "Remove the dynamic config with kafka-configs.sh --delete-config; with \
                   kafka-configs.sh of Kafka 3.9, change any other config instead, which also \
                   removes this one. The config works only in server.properties, where a shorter \
                   retention would delete messages.";
-    (!found.is_empty()).then(|| Finding::advice(Check::SettingNotDynamic, text, advice))
+    (!read_only_configs.is_empty()).then(|| Finding::advice(Check::SettingNotDynamic, text, advice))
 }
 
+/// Reports the cluster-wide `kraftd.*` configs that keep `kafka-configs.sh` of Kafka 3.9 from
+/// changing other defaults.
 fn tool_blocked(image: &Image) -> Option<Finding> {
     let defaults = image.config(&ConfigResource::all_brokers())?.iter();
-    let masked = Vec::from_iter(defaults.filter(|it| it.0.starts_with(own::PREFIX)));
-    if masked.is_empty() || !has_kafka_3(image) {
+    let hidden = Vec::from_iter(defaults.filter(|(key, _)| key.starts_with(own::PREFIX)));
+    if hidden.is_empty() || !has_kafka_3(image) {
         return None;
     }
+
     let text = format!(
         "Brokers hide the value of {}, so kafka-configs.sh of Kafka 3.9 cannot change any other \
          cluster-wide default through them.",
-        list(masked.iter().map(|it| it.0))
+        list(hidden.iter().map(|(key, _)| *key))
     );
-    let movable = masked.iter().filter(|(key, value)| {
+
+    let movable = hidden.iter().filter(|(key, value)| {
         own::is_apart(image, key) && why_unreadable(image, key, value).is_none()
     });
     let remedies = Vec::from_iter(movable.map(|&(key, value)| {
@@ -305,59 +355,67 @@ mod tests {
 
     #[test]
     fn file_does_not_lead_to_a_weaker_setting() {
-        for (winner, key, values, part, has_command) in [
+        for (source, key, values, part, has_command) in [
             (
-                Winner::Cluster,
+                OverrideSource::Cluster,
                 MIN_ISR,
                 ["2", "1"],
                 "each broker restart",
                 true,
             ),
             (
-                Winner::Cluster,
+                OverrideSource::Cluster,
                 MIN_ISR,
                 ["1", "2"],
                 "Correct server.properties",
                 false,
             ),
             (
-                Winner::Controller,
+                OverrideSource::Controller,
                 UNCLEAN,
                 ["TRUE", "false"],
                 "lose",
                 false,
             ),
             (
-                Winner::Controller,
+                OverrideSource::Controller,
                 UNCLEAN,
                 ["false", "true"],
                 "set it in the controllers",
                 false,
             ),
             (
-                Winner::Broker,
+                OverrideSource::Broker,
                 "num.io.threads",
                 ["1", "2"],
                 "apply next",
                 false,
             ),
             (
-                Winner::Broker,
+                OverrideSource::Broker,
                 "log.retention.hours",
                 ["1", "2"],
                 "now retain",
                 false,
             ),
             (
-                Winner::Cluster,
+                OverrideSource::Cluster,
                 "log.cleanup.policy",
                 ["delete", "compact"],
                 "now retain",
                 false,
             ),
         ] {
-            let [written, effective] = values.map(|it| (key.to_owned(), it.to_owned()));
-            let (advice, action) = cure(winner, &written, &effective, true);
+            let [written, effective] = values.map(|value| Property {
+                key: key.to_owned(),
+                value: value.to_owned(),
+            });
+            let overridden = Override {
+                source,
+                written,
+                effective,
+            };
+            let (advice, action) = advice_for_override(&overridden, true);
             assert!(advice.contains(part), "{advice}");
             assert_eq!(action.is_some(), has_command, "{advice}");
         }

@@ -1,4 +1,5 @@
-//! Brokers that send heartbeats, but do not work: the evidence, the partitions and the cure.
+//! Brokers that send heartbeats, but do not work: the evidence, the affected partitions and the
+//! fix.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,70 +20,100 @@ use crate::finding::{Effect, Finding, Severity};
 use crate::remedies::{Action, Remedy};
 use crate::stop::Cost;
 
+/// Reports the brokers with a diagnosis, those that the controller still lists as sick, and a stall
+/// that has no diagnosis yet.
 pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
-    let all = subject.quorum().diagnoses();
+    let diagnoses = subject.quorum().diagnoses();
+    let with_diagnosis = diagnoses
+        .values()
+        .map(|diagnosis| diagnosed(subject, diagnosis));
+
     let listed = subject.quorum().listed_as_sick(subject.image());
-    let listed = listed.filter(|id| !all.contains_key(id));
-    let found = all.values().map(|it| diagnosed(subject, it));
-    let found = found.chain(listed.map(|id| awaits_trial(subject, id)));
-    let found = found.filter(|it| match subject.scope {
+    let only_listed = listed
+        .filter(|id| !diagnoses.contains_key(id))
+        .map(|id| awaits_trial(subject, id));
+
+    // The effects of a finding have only partitions in the scope.
+    let is_in_scope = |finding: &Finding| match subject.scope {
         Scope::Cluster => true,
-        Scope::Broker(id) if it.brokers == [id] => true,
-        _ => !it.effects.is_empty(),
-    });
-    found.chain(open_suspicion(subject, &all)).collect()
+        Scope::Broker(id) if finding.brokers == [id] => true,
+        _ => !finding.effects.is_empty(),
+    };
+    with_diagnosis
+        .chain(only_listed)
+        .filter(is_in_scope)
+        .chain(open_suspicion(subject, &diagnoses))
+        .collect()
 }
 
-/// A running node goes on until the stall has ended or has a diagnosis. A command cannot.
-fn open_suspicion(subject: &Subject<'_>, sick: &BTreeMap<i32, Diagnosis>) -> Option<Finding> {
-    let suspects = subject.facts.sampling.value().filter(|own| own.has_ended)?;
+/// Reports stalled brokers for which a command has stopped sampling before it had a diagnosis. A
+/// running node instead goes on sampling until the stall has ended or has a diagnosis.
+fn open_suspicion(subject: &Subject<'_>, diagnoses: &BTreeMap<i32, Diagnosis>) -> Option<Finding> {
+    let suspects = subject
+        .facts
+        .sampling
+        .value()
+        .filter(|sampling| sampling.has_ended)?;
     let ids = suspects.brokers.iter().copied();
     let brokers = Vec::from_iter(ids.filter(|id| is_active(subject, NodeId(*id))));
+    if !diagnoses.is_empty() || brokers.is_empty() || !subject.concerns(&brokers) {
+        return None;
+    }
+
     let text = format!(
         "{} stopped replicating while still in the ISR, so writes with acks=all may wait.",
         brokers_have(&brokers)
     );
     let advice = "This command did not watch the cluster for long enough to find the cause. Run it \
          again, and do not stop any other broker.";
-    (sick.is_empty() && !brokers.is_empty() && subject.concerns(&brokers)).then(|| Finding {
+    Some(Finding {
         brokers,
         ..Finding::new(Check::BrokerSick, Severity::Unknown, text, advice)
     })
 }
 
-/// Whether the findings of this file replace that of `cause`, which would say to wait or to start.
+/// Whether the finding of a sick broker replaces the finding of `cause`, whose advice would be to
+/// wait or to start the broker.
 pub(super) fn explains(
     subject: &Subject<'_>,
-    all: &BTreeMap<i32, Diagnosis>,
+    diagnoses: &BTreeMap<i32, Diagnosis>,
     cause: Cause,
     lists: &Lists,
 ) -> bool {
-    let illness = |id: i32| all.get(&id).map(|it| it.illness);
-    let stalls = |id| {
+    let illness = |id: i32| diagnoses.get(&id).map(|diagnosis| diagnosis.illness);
+    let is_stalled_follower = |id| {
         !matches!(
             illness(id),
             None | Some(Illness::Outdated | Illness::Unreachable)
         )
     };
-    let has_sick_leader = |it: Partition<'_>| illness(it.leader()).is_some_and(Illness::is_grave);
+    let has_sick_leader =
+        |state: Partition<'_>| illness(state.leader()).is_some_and(Illness::is_grave);
     let mut partitions = lists
         .iter()
-        .flat_map(|it| subject.partitions(it))
-        .map(|it| it.state);
+        .flat_map(|listed| subject.partitions(listed))
+        .map(|partition| partition.state);
+
     match cause {
         Cause::Down(id) => {
             illness(id) == Some(Illness::Hung) && lists[Condition::Offline as usize].count == 0
         }
         Cause::Lagging(id) => {
-            // A trial takes a healthy follower out of one ISR.
-            let listed = Vec::from_iter(subject.quorum().listed_as_sick(subject.image()));
-            let is_trial = |it: Partition<'_>| {
-                listed.contains(&it.leader()) && lists[Condition::UnderMinIsr as usize].count == 0
+            // The probation of a sick broker can take a healthy follower out of one ISR.
+            let listed_as_sick = Vec::from_iter(subject.quorum().listed_as_sick(subject.image()));
+            let is_probation = |state: Partition<'_>| {
+                listed_as_sick.contains(&state.leader())
+                    && lists[Condition::UnderMinIsr as usize].count == 0
             };
-            stalls(id) || partitions.all(|it| has_sick_leader(it) || is_trial(it))
+            is_stalled_follower(id)
+                || partitions.all(|state| has_sick_leader(state) || is_probation(state))
         }
-        Cause::Unfollowed(leader) => partitions.all(|it| {
-            has_sick_leader(it) || it.replicas().iter().all(|id| *id == leader || stalls(*id))
+        Cause::Unfollowed(leader) => partitions.all(|state| {
+            has_sick_leader(state)
+                || state
+                    .replicas()
+                    .iter()
+                    .all(|id| *id == leader || is_stalled_follower(*id))
         }),
         _ => false,
     }
@@ -92,33 +123,35 @@ fn is_active(subject: &Subject<'_>, id: NodeId) -> bool {
     subject.image().broker(id).is_some_and(Broker::is_active)
 }
 
+/// Builds the finding for a broker with a diagnosis.
 fn diagnosed(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Finding {
-    let (effects, is_active) = (
-        effects(subject, diagnosis),
-        is_active(subject, diagnosis.broker),
-    );
-    // Other verdicts may concern single partitions, so only the ISRs prove an outage then.
+    let effects = effects(subject, diagnosis);
+    let is_active = is_active(subject, diagnosis.broker);
+
+    // A hung or unreachable broker affects all its partitions. Any other illness may concern only
+    // some, so an effect then sets the severity only if an ISR confirms it.
     let is_proven = |effect: &&Effect| {
         diagnosis.illness.is_grave()
-            || subject.partitions(&effect.partitions).any(
-                |FoundPartition {
-                     topic, state: it, ..
-                 }| {
-                    let min_isr = subject.counts.default_min_isr.with_config(topic.config());
-                    effect.condition.applies(it, min_isr)
-                },
-            )
+            || subject.partitions(&effect.partitions).any(|partition| {
+                let min_isr = subject
+                    .counts
+                    .default_min_isr
+                    .with_config(partition.topic.config());
+                effect.condition.applies(partition.state, min_isr)
+            })
     };
     let severities = effects
         .iter()
         .filter(is_proven)
-        .map(|it| Severity::of(it.condition));
+        .map(|effect| Severity::of(effect.condition));
     let severity = severities.fold(Severity::Degraded, Severity::min);
-    let (mut advice, remedies) = cure(subject, diagnosis, severity == Severity::Critical);
+
+    let (mut advice, remedies) = advice_and_remedies(subject, diagnosis, severity);
     if diagnosis.illness.is_grave() && is_active {
-        advice += &failover(subject, diagnosis.broker.0);
+        advice += &failover_sentence(subject, diagnosis.broker.0);
     }
-    let topics = BTreeSet::from_iter(effects.iter().flat_map(|it| it.partitions.topics()));
+
+    let topics = BTreeSet::from_iter(effects.iter().flat_map(|effect| effect.partitions.topics()));
     Finding {
         brokers: vec![diagnosis.broker.0],
         topics: topics.into_iter().cloned().collect(),
@@ -127,21 +160,24 @@ fn diagnosed(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Finding {
         ..Finding::new(
             Check::BrokerSick,
             severity,
-            evidence(diagnosis, is_active),
+            describe_illness(diagnosis, is_active),
             advice,
         )
     }
 }
 
-fn evidence(it: &Diagnosis, is_active: bool) -> String {
-    let (id, total) = (it.broker, it.peers.len());
+/// The text of the finding: what is wrong with the broker, and the evidence for that.
+fn describe_illness(diagnosis: &Diagnosis, is_active: bool) -> String {
+    let id = diagnosis.broker;
+    let peer_count = diagnosis.peers.len();
     let peers = format!(
         "{} {}",
-        form(total, "broker", "brokers"),
-        examples(&it.peers, total)
+        form(peer_count, "broker", "brokers"),
+        examples(&diagnosis.peers, peer_count)
     );
-    let rest = match it.illness {
-        Illness::Hung if !is_active || total == 0 => {
+
+    let predicate = match diagnosis.illness {
+        Illness::Hung if !is_active || peer_count == 0 => {
             "is hung: it is running, but applies no metadata, so it stays out of service".to_owned()
         }
         Illness::Hung => {
@@ -157,7 +193,7 @@ fn evidence(it: &Diagnosis, is_active: bool) -> String {
             format!("is lagging: it has stopped replicating from {peers}, unlike other followers")
         }
         Illness::Outdated => "is outdated: it is running, but applies no metadata".to_owned(),
-        Illness::Unknown if total == 0 => {
+        Illness::Unknown if peer_count == 0 => {
             "may be sick: it accepts connections, but responds to no request".to_owned()
         }
         Illness::Unknown => {
@@ -167,53 +203,50 @@ fn evidence(it: &Diagnosis, is_active: bool) -> String {
             )
         }
     };
-    format!("Broker {id} {rest}.")
+    format!("Broker {id} {predicate}.")
 }
 
-/// The ISRs do not show most of the partitions without writes: a hung leader never shrinks one.
-fn effects(subject: &Subject<'_>, sick: &Diagnosis) -> Vec<Effect> {
-    let id = sick.broker.0;
-    let counts = |it: Partition<'_>| {
-        it.has_replica(id)
-            && !matches!(subject.scope, Scope::Broker(only) if !it.replicas().contains(&only))
+/// Lists the partitions that take no writes or are under-replicated because of a sick broker. The
+/// ISRs do not show most of the former: a hung leader never shrinks an ISR.
+fn effects(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Vec<Effect> {
+    let id = diagnosis.broker.0;
+    let is_relevant = |state: Partition<'_>| {
+        state.has_replica(id)
+            && !matches!(subject.scope, Scope::Broker(only) if !state.replicas().contains(&only))
     };
-    let is_cause = |it: Partition<'_>| match sick.illness {
+    let explains_shrunk_isr = |state: Partition<'_>| match diagnosis.illness {
         Illness::Outdated => false,
-        illness if it.leader() == id => illness.is_grave(),
-        illness => illness != Illness::Unreachable && !it.isr().contains(&id),
+        illness if state.leader() == id => illness.is_grave(),
+        illness => illness != Illness::Unreachable && !state.isr().contains(&id),
     };
     let topics = subject.image().topics_unordered();
     let topics =
-        topics.filter(|it| !matches!(subject.scope, Scope::Topic(only) if only != it.name()));
+        topics.filter(|topic| !matches!(subject.scope, Scope::Topic(only) if only != topic.name()));
 
-    let (mut blocked, mut short) = (Listed::default(), Listed::default());
+    let mut blocked = Listed::default();
+    let mut under_replicated = Listed::default();
     for topic in topics {
         let min_isr = subject.counts.default_min_isr.with_config(topic.config());
-        for (index, it) in topic.partitions().filter(|it| counts(it.1)) {
-            if blocks_writes(sick, it, min_isr) {
-                blocked.add(
-                    subject.listed_max(),
-                    FoundPartition {
-                        topic,
-                        index,
-                        state: it,
-                    },
-                );
-            } else if is_cause(it) && Condition::UnderReplicated.applies(it, min_isr) {
-                short.add(
-                    subject.listed_max(),
-                    FoundPartition {
-                        topic,
-                        index,
-                        state: it,
-                    },
-                );
+        for (index, state) in topic.partitions().filter(|(_, state)| is_relevant(*state)) {
+            let partition = FoundPartition {
+                topic,
+                index,
+                state,
+            };
+            if blocks_writes(diagnosis, state, min_isr) {
+                blocked.add(subject.listed_max(), partition);
+            } else if explains_shrunk_isr(state)
+                && Condition::UnderReplicated.applies(state, min_isr)
+            {
+                under_replicated.add(subject.listed_max(), partition);
             }
         }
     }
-    let verb = match sick.illness.is_grave() {
-        true => form(blocked.count, "takes", "take"),
-        false => "may take",
+
+    let verb = if diagnosis.illness.is_grave() {
+        form(blocked.count, "takes", "take")
+    } else {
+        "may take"
     };
     let blocked_text = format!(
         "{} {verb} no acks=all writes",
@@ -226,26 +259,32 @@ fn effects(subject: &Subject<'_>, sick: &Diagnosis) -> Vec<Effect> {
     } else {
         "partition"
     };
-    let short_text = format!(
+    let under_replicated_text = format!(
         "{} {} under-replicated",
-        count(short.count, noun),
-        form(short.count, "is", "are")
+        count(under_replicated.count, noun),
+        form(under_replicated.count, "is", "are")
     );
 
-    let all = [
+    let candidates = [
         (Condition::UnderMinIsr, blocked, blocked_text),
-        (Condition::UnderReplicated, short, short_text),
+        (
+            Condition::UnderReplicated,
+            under_replicated,
+            under_replicated_text,
+        ),
     ];
-    let all = all.into_iter().filter(|it| it.1.count > 0);
-    Vec::from_iter(all.map(|(condition, partitions, count_text)| {
+    let affected = candidates
+        .into_iter()
+        .filter(|(_, listed, _)| listed.count > 0);
+    Vec::from_iter(affected.map(|(condition, partitions, count_text)| {
         let effect = Effect {
             condition,
             text: format!("{count_text}: {}.", partitions.examples()),
             count_text,
             partitions,
         };
-        // Under the other verdicts, the partitions may still take writes.
-        if sick.illness.is_grave() {
+        // Unless the broker is hung or unreachable, the partitions may still take writes.
+        if diagnosis.illness.is_grave() {
             effect.with_applications()
         } else {
             effect
@@ -253,18 +292,25 @@ fn effects(subject: &Subject<'_>, sick: &Diagnosis) -> Vec<Effect> {
     }))
 }
 
-fn cure(subject: &Subject<'_>, diagnosis: &Diagnosis, blocks: bool) -> (String, Vec<Remedy>) {
+/// Advises a repair, and a stop of the broker only if it blocks writes and the stop harms no other
+/// partition.
+fn advice_and_remedies(
+    subject: &Subject<'_>,
+    diagnosis: &Diagnosis,
+    severity: Severity,
+) -> (String, Vec<Remedy>) {
     let id = diagnosis.broker.0;
-    let inspect = |advice| (advice, vec![Action::Inspect(id).into()]);
+    let with_inspection = |advice| (advice, vec![Action::Inspect(id).into()]);
+
     let repair = match diagnosis.illness {
         Illness::Hung if !is_active(subject, diagnosis.broker) => {
-            return inspect(format!(
+            return with_inspection(format!(
                 "Repair the disk of broker {id}. Once the disk works, a fenced broker returns by \
                  itself. A restart may need SIGKILL."
             ));
         }
         Illness::Outdated => {
-            return inspect(format!(
+            return with_inspection(format!(
                 "Broker {id} misses all leader changes. No stalled replica is known so far; if \
                  writes time out, check again after a minute. Check the broker's log and the disk \
                  of its metadata log, then restart the broker."
@@ -273,7 +319,7 @@ fn cure(subject: &Subject<'_>, diagnosis: &Diagnosis, blocks: bool) -> (String, 
         Illness::Unknown => {
             let named = [id]
                 .into_iter()
-                .chain(diagnosis.peers.iter().map(|it| it.0));
+                .chain(diagnosis.peers.iter().map(|peer| peer.0));
             return (
                 "Check the disks and the logs of the named brokers, and the network between them. \
                  Run `kraftd status` again after a minute: an ISR change can reveal the cause."
@@ -288,11 +334,15 @@ fn cure(subject: &Subject<'_>, diagnosis: &Diagnosis, blocks: bool) -> (String, 
              fault.",
             subject
                 .replication_endpoint(id)
-                .map(|own| format!(": {}://{}", own.name, Replica::address(&own.host, own.port)))
+                .map(|endpoint| format!(
+                    ": {}://{}",
+                    endpoint.name,
+                    Replica::address(&endpoint.host, endpoint.port)
+                ))
                 .unwrap_or_default()
         ),
         Illness::Lagging => {
-            return inspect(format!(
+            return with_inspection(format!(
                 "Check the disks of broker {id} and its connections to those leaders. If a disk \
                  hangs, the partitions that this broker leads take no writes either. Run `kraftd \
                  status` again after a minute: it can detect a hung disk once the leaders have \
@@ -300,24 +350,29 @@ fn cure(subject: &Subject<'_>, diagnosis: &Diagnosis, blocks: bool) -> (String, 
             ));
         }
     };
-    if !blocks {
-        return inspect(repair);
+
+    // Only blocked writes, which make the finding Critical, justify a stop.
+    if severity != Severity::Critical {
+        return with_inspection(repair);
     }
     let cost = Cost::of(subject, id);
     if cost.harms_others {
-        return inspect(format!(
+        return with_inspection(format!(
             "{repair} Stopping the broker would fail over some partitions, but would harm others \
              or lose messages: `kraftd can-stop --node {id}` lists them."
         ));
     }
-    let how = match diagnosis.illness {
+
+    let signal_clause = match diagnosis.illness {
         Illness::Unreachable => "",
         _ => ", with SIGKILL: SIGTERM may never finish on a hung disk",
     };
     let mut advice = format!(
-        "Stop broker {id} now{how}. Messages with acks=1 that only this broker has are lost."
+        "Stop broker {id} now{signal_clause}. Messages with acks=1 that only this broker has are \
+         lost."
     );
     let mut remedies = vec![Remedy::stop_of_sick(id)];
+
     if let Some(sentence) = cost.election {
         advice += &format!(" {sentence}");
         remedies.push(Action::CompareReplicas.into());
@@ -328,15 +383,16 @@ fn cure(subject: &Subject<'_>, diagnosis: &Diagnosis, blocks: bool) -> (String, 
     )
 }
 
-/// What the controller could do or has done, as a further sentence.
-fn failover(subject: &Subject<'_>, id: i32) -> String {
+/// A further sentence of the advice: what the controller's automatic failover could do, or has
+/// done, about this broker.
+fn failover_sentence(subject: &Subject<'_>, id: i32) -> String {
     let mut listed = subject.quorum().listed_as_sick(subject.image());
     if subject.quorum().is_led_by_java() || !subject.has_failover() {
         format!(
             " With {SICK_ACTION}=failover, a kraftd controller moves leadership off such a \
             broker automatically."
         )
-    } else if listed.any(|it| it == id) {
+    } else if listed.any(|listed_id| listed_id == id) {
         " Failover applies only to partitions that have another safe replica on a healthy broker."
             .to_owned()
     } else {
@@ -347,17 +403,25 @@ fn failover(subject: &Subject<'_>, id: i32) -> String {
     }
 }
 
+/// Builds the finding for a broker that has no current diagnosis, but is listed as sick until it
+/// passes its probation.
 fn awaits_trial(subject: &Subject<'_>, id: i32) -> Finding {
-    let kept = match subject.counts.brokers.get(&id).map_or(0, |it| it.leaders) {
+    let leadership_sentence = match subject
+        .counts
+        .brokers
+        .get(&id)
+        .map_or(0, |load| load.leaders)
+    {
         0 => String::new(),
-        led => format!(
+        leader_count => format!(
             " It leads {}, as a test of its health (probation) or because no other replica can \
              lead.",
-            count(led, "partition")
+            count(leader_count, "partition")
         ),
     };
     let text = format!(
-        "Broker {id} is listed as sick, so it is the last choice in leader elections.{kept}"
+        "Broker {id} is listed as sick, so it is the last choice in leader \
+         elections.{leadership_sentence}"
     );
     let advice = format!(
         "Check its disks, and that the other brokers can reach it; the controller's log has the \
@@ -365,6 +429,7 @@ fn awaits_trial(subject: &Subject<'_>, id: i32) -> Finding {
          partition as a test. To skip the probation after a repair, remove the config \
          {SICK_BROKERS}:"
     );
+
     let place = own::place(subject.image(), SICK_BROKERS);
     let removal = Action::DeleteConfigs(place, vec![SICK_BROKERS.to_owned()]);
     Finding {

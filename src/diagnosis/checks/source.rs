@@ -1,4 +1,5 @@
-//! What keeps a diagnosis from the present metadata: old files, missing records, missing rights.
+//! Why a diagnosis may not have the current metadata: old files, missing records or missing
+//! permissions.
 
 use kraftd_common::{Failure, FailureKind};
 
@@ -10,75 +11,87 @@ use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
 use crate::finding::{Finding, Severity};
 
-fn unknown(check: Check, text: impl Into<String>, advice: impl Into<String>) -> Finding {
+fn unknown_finding(check: Check, text: impl Into<String>, advice: impl Into<String>) -> Finding {
     Finding::new(check, Severity::Unknown, text, advice)
 }
 
 pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let source = &subject.facts.source;
-    let mut found = Vec::from_iter(first_commit(subject));
+    let mut findings = Vec::from_iter(first_commit(subject));
     if source.lacks_records {
         let text = "Metadata records are missing, so the state may be outdated.";
         let advice = "`kraftd fsck` shows the damage. Use the directory of another node.";
-        found.push(unknown(Check::Incomplete, text, advice));
+        findings.push(unknown_finding(Check::Incomplete, text, advice));
     }
-    found.extend(source.unknown_level.iter().map(|level| {
+
+    findings.extend(source.unknown_level.iter().map(|level| {
         let text = format!("The cluster is newer than this release of kraftd: {level}.");
         let advice = "Upgrade kraftd. Until then, the diagnostic commands assume the rules of the \
                       known releases, and a kraftd controller cannot join.";
         Finding::advice(Check::NewerKafka, text, advice)
     }));
-    let obstacle = source.obstacle.as_ref().and_then(of_obstacle);
+
     match &source.kind {
         SourceKind::Log => {}
-        SourceKind::Nothing => found.extend(obstacle),
-        SourceKind::Brokers(view) => {
-            found.extend(isolation(subject, view));
-            found.extend(silence(view));
-            found.extend(lost_records(view));
-            // No hidden topic changes the state of a topic that the user has named.
-            let doubt = match subject.scope {
-                Scope::Cluster => view.doubt(subject.image()),
-                Scope::Topic(_) => view.why_old(),
-                Scope::Broker(id) => view.why_old().or_else(|| view.why_hidden(id)),
-            };
-            found.extend(
-                doubt
-                    .filter(|_| !view.is_isolated() && !view.is_unanswered && !view.is_ahead)
-                    .map(|doubt| unknown(Check::PartialView, doubt.text, doubt.advice)),
-            );
-            if source
-                .obstacle
-                .as_ref()
-                .is_some_and(|why| why.kind == FailureKind::TooNew)
-                && source.unknown_level.is_none()
-            {
-                found.push(Finding::advice(
-                    Check::NewerKafka,
-                    "The metadata log has records that this release cannot read.".to_owned(),
-                    "Upgrade kraftd. Until then, commands such as `kraftd status` show only what \
-                     the brokers report.",
-                ));
-            }
-        }
+        SourceKind::Nothing => findings.extend(source.obstacle.as_ref().and_then(of_obstacle)),
+        SourceKind::Brokers(view) => findings.extend(broker_view_findings(subject, view)),
         SourceKind::Files { end, strays, .. } => {
             let end = files_end(*end, subject.now);
             let text = format!("{end}.");
             let advice = "For the quorum and later changes, use --bootstrap-controller.";
-            found.push(unknown(Check::Stale, text, advice));
+            findings.push(unknown_finding(Check::Stale, text, advice));
             let image = (!source.lacks_records).then(|| subject.image());
-            found.extend(strays::findings(strays, image, subject.examples_max()));
+            findings.extend(strays::findings(strays, image, subject.examples_max()));
         }
     }
-    found.extend(source.broker_failure.iter().map(|failure| {
+
+    findings.extend(source.broker_failure.iter().map(|failure| {
         let advice = "The brokers' static configs are unknown, and a sick broker may go unnoticed. \
                       --bootstrap-server accepts several brokers, separated by commas.";
-        unknown(Check::PartialView, format!("{failure}."), advice)
+        unknown_finding(Check::PartialView, format!("{failure}."), advice)
     }));
-    found
+    findings
 }
 
-/// The finding for a failure to read the log; `None` if the failure is one of the command itself.
+/// Reports what limits a view of the cluster that comes only from the brokers.
+fn broker_view_findings(subject: &Subject<'_>, view: &BrokerView) -> Vec<Finding> {
+    let mut findings = Vec::from_iter(isolation(subject, view));
+    findings.extend(silence(view));
+    findings.extend(lost_records(view));
+
+    // Each of the three findings above says more than a general doubt about the view.
+    let has_specific_cause = view.is_isolated() || view.is_unanswered || view.is_ahead;
+    if !has_specific_cause {
+        let doubt = match subject.scope {
+            Scope::Cluster => view.doubt(subject.image()),
+            // No hidden topic changes the state of a topic that the user has named.
+            Scope::Topic(_) => view.why_old(),
+            Scope::Broker(id) => view.why_old().or_else(|| view.why_hidden(id)),
+        };
+        findings.extend(
+            doubt.map(|doubt| unknown_finding(Check::PartialView, doubt.text, doubt.advice)),
+        );
+    }
+
+    // An unknown feature level already has a `newer-kafka` finding.
+    let source = &subject.facts.source;
+    let is_log_too_new = source
+        .obstacle
+        .as_ref()
+        .is_some_and(|failure| failure.kind == FailureKind::TooNew);
+    if is_log_too_new && source.unknown_level.is_none() {
+        findings.push(Finding::advice(
+            Check::NewerKafka,
+            "The metadata log has records that this release cannot read.".to_owned(),
+            "Upgrade kraftd. Until then, commands such as `kraftd status` show only what the \
+             brokers report.",
+        ));
+    }
+    findings
+}
+
+/// The finding for a failure to read the metadata log. Returns `None` if the failure is the
+/// command's own, such as an invalid argument, and says nothing about the cluster.
 pub fn of_obstacle(failure: &Failure) -> Option<Finding> {
     let (check, cause, advice) = match failure.kind {
         FailureKind::Unreachable => (Check::Stale, "The metadata could not be fetched", ""),
@@ -99,18 +112,21 @@ pub fn of_obstacle(failure: &Failure) -> Option<Finding> {
         ),
         FailureKind::Invalid | FailureKind::NotFound | FailureKind::Unreadable => return None,
     };
+
     let text = format!("{cause}, so brokers and partitions are unknown.");
-    Some(unknown(
+    Some(unknown_finding(
         check,
         text,
         format!("{}.{advice}", failure.text.trim_end_matches('.')),
     ))
 }
 
-/// A new leader has no high watermark for a moment, so this rule needs the failed wait for the log.
+/// Reports a leader that has committed nothing since its election. Every new leader has no high
+/// watermark for a moment, so this counts only after a wait for the log has failed.
 fn first_commit(subject: &Subject<'_>) -> Option<Finding> {
     let has_waited = subject.facts.source.obstacle.as_ref()?.kind == FailureKind::Unreachable;
     let report = subject.facts.controllers().leader()?.replication.as_ref()?;
+
     let text = "The leader has committed nothing since its election.";
     let advice = "A majority of the voters must fetch its log. Start any missing voter, and \
                   check the logs and the connections of those that lag.";
@@ -118,7 +134,8 @@ fn first_commit(subject: &Subject<'_>) -> Option<Finding> {
         .then(|| Finding::new(Check::CommitsStalled, Severity::Critical, text, advice))
 }
 
-/// A broker ignores the leader of a quorum that has started anew, and keeps its old metadata.
+/// Reports a broker with metadata that the quorum lacks. A broker ignores the leader of a quorum
+/// that has started anew, and keeps its old metadata.
 fn lost_records(view: &BrokerView) -> Option<Finding> {
     let text = format!(
         "The broker at {} has metadata that the quorum lacks: the controllers have lost their log.",
@@ -131,8 +148,13 @@ fn lost_records(view: &BrokerView) -> Option<Finding> {
         .then(|| Finding::new(Check::MetadataLost, Severity::Critical, text, advice))
 }
 
+/// Reports that no broker responded to the last attempt to refresh the view.
 fn silence(view: &BrokerView) -> Option<Finding> {
-    let error = view.error.as_ref().filter(|_| view.is_unanswered)?;
+    if !view.is_unanswered {
+        return None;
+    }
+
+    let error = view.error.as_ref()?;
     let text = format!("No broker responds, so this is only the last known state. {error}.");
     let advice = "Unless that error names the cause, check that the brokers are running, and that \
                   this machine can reach them.";
@@ -144,12 +166,13 @@ fn silence(view: &BrokerView) -> Option<Finding> {
     ))
 }
 
-/// The broker could pass no request on to a controller. Unless a leader has answered this process,
-/// the whole quorum may be down.
+/// Reports a broker that could not forward a request to an active controller. Unless a leader has
+/// responded to this process, the whole quorum may be down.
 fn isolation(subject: &Subject<'_>, view: &BrokerView) -> Option<Finding> {
     if !view.is_isolated() {
         return None;
     }
+
     let text = format!(
         "The broker at {} gets no response from an active controller.",
         view.address

@@ -1,4 +1,4 @@
-//! What the metadata says about the replicas that a broker has set aside.
+//! What the metadata says about the partition folders that a broker has renamed to `*-stray`.
 
 use std::collections::BTreeMap;
 
@@ -9,19 +9,23 @@ use kraftd_core::types::format::{count, examples};
 use super::table::Check;
 use crate::finding::Finding;
 
-const WAY_BACK: &str = "The broker does not serve the messages in a stray folder, and never \
-                        deletes the folder. See docs/guide/emergencies.md#stray-partitions";
+const STRAY_ADVICE: &str = "The broker does not serve the messages in a stray folder, and never \
+    deletes the folder. See docs/guide/emergencies.md#stray-partitions";
 
-/// The most alarming first.
+/// How a stray folder relates to the metadata. The most alarming kind is first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
+enum StrayKind {
+    /// The metadata has a replica of this partition on this broker.
     Assigned,
+    /// The metadata lacks the topic id or the partition.
     UnknownTopic,
+    /// The metadata, the folder's topic id or the broker's id is unknown.
     Unchecked,
+    /// The metadata has this partition only on other brokers.
     Moved,
 }
 
-impl Kind {
+impl StrayKind {
     fn of(stray: &Stray, image: Option<&Image>) -> Self {
         let (Some(image), Some(id), Some(broker)) = (image, stray.topic_id, stray.broker) else {
             return Self::Unchecked;
@@ -36,7 +40,7 @@ impl Kind {
         }
     }
 
-    const fn meaning(self) -> &'static str {
+    const fn explanation(self) -> &'static str {
         match self {
             Self::Assigned => {
                 "The metadata in this directory knows the topic id, and has that replica on this \
@@ -57,21 +61,25 @@ impl Kind {
     }
 }
 
-/// One finding for each kind, with at most `examples_max` names. `image` is the metadata of the
-/// same directory, if that is readable.
+/// Returns one finding for each kind of stray folder, with at most `examples_max` names. `image` is
+/// the metadata in the same directory, if that is readable.
 pub fn findings(strays: &[Stray], image: Option<&Image>, examples_max: usize) -> Vec<Finding> {
-    let mut kinds = BTreeMap::<Kind, Vec<&str>>::new();
+    let mut folders_by_kind = BTreeMap::<StrayKind, Vec<&str>>::new();
     for stray in strays {
-        let folders = kinds.entry(Kind::of(stray, image)).or_default();
+        let folders = folders_by_kind
+            .entry(StrayKind::of(stray, image))
+            .or_default();
         folders.push(&stray.folder);
     }
-    Vec::from_iter(kinds.into_iter().map(|(kind, folders)| {
-        let names = match folders.len() <= examples_max {
-            true => folders.join(", "),
-            false => examples(&folders, folders.len()),
+
+    Vec::from_iter(folders_by_kind.into_iter().map(|(kind, folders)| {
+        let names = if folders.len() <= examples_max {
+            folders.join(", ")
+        } else {
+            examples(&folders, folders.len())
         };
         let total = count(folders.len(), "stray folder");
-        let text = format!("The directory has {total}: {names}. {}", kind.meaning());
-        Finding::advice(Check::StrayPartitions, text, WAY_BACK)
+        let text = format!("The directory has {total}: {names}. {}", kind.explanation());
+        Finding::advice(Check::StrayPartitions, text, STRAY_ADVICE)
     }))
 }

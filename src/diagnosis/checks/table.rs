@@ -8,25 +8,27 @@ use std::fmt;
 
 use crate::facts::needs::Need;
 
-/// Fires for the problems without an alert of their own. `KraftOutage` replaces it for a Critical
-/// one.
+/// The Prometheus alert for the problems without an alert of their own. `KraftOutage` replaces it
+/// for a Critical problem.
 pub const GENERAL_ALERT: &str = "KraftProblem";
 
 /// How other code treats the findings of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trait {
-    /// kraftd has observed a cause, which precedes the other findings about its brokers.
+    /// The finding is a cause that kraftd has observed. It precedes the other findings about its
+    /// brokers.
     Cause,
-    /// Such a cause also replaces the advice of the guesses about its brokers.
+    /// The finding is a cause that also replaces the advice of each `Guess` about its brokers.
     Explains,
-    /// The cause is inferred from the ISRs, so the finding comes last.
+    /// The finding's cause is only inferred from the ISRs, so the finding comes last.
     Guess,
-    /// Many causes have this result. Beside a more specific finding about the same node, text and
-    /// page leave its advice out.
+    /// The finding can have many causes. Beside a more specific finding about the same node, the
+    /// text output and the status page leave its advice out.
     Symptom,
-    /// The load of a reassignment can have this result.
+    /// The load of a reassignment can cause the finding.
     Overload,
-    /// Messages may be lost. Such advice stands above all other advice, in the order of the table.
+    /// The finding says that messages may be lost. Such advice stands above all other advice, in
+    /// the order of the table.
     Loss,
     /// The advice can be to stop or to restart the brokers of the finding.
     Restarts,
@@ -59,26 +61,28 @@ pub(crate) enum Rule {
     SecondProcess,
 }
 
+/// One row of the table: all that is declared about one check.
 struct Row {
     name: &'static str,
-    about: &'static str,
+    /// The description of the check in the manual.
+    description: &'static str,
     is_advice: bool,
     rules: &'static [Rule],
     needs: &'static [Need],
     traits: &'static [Trait],
-    /// Empty if the check has no alert of its own.
+    /// The name of the check's Prometheus alert. Empty if the check has no alert of its own.
     alert: &'static str,
 }
 
 macro_rules! checks {
     ($(is_advice = $is_advice:literal {
-        $($(#[doc = $about:literal])+
+        $($(#[doc = $description:literal])+
             $variant:ident $name:literal $($rule:ident)|+ [$($need:ident)*]
             $(+$kind:ident)* $(=> $alert:ident)?;)*
     })*) => {
-        /// The rule behind a finding.
+        /// The kind of a finding. Each check has one row in the table.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum Check { $($($(#[doc = $about])+ $variant,)*)* }
+        pub enum Check { $($($(#[doc = $description])+ $variant,)*)* }
 
         impl Check {
             pub const ALL: &[Self] = &[$($(Self::$variant,)*)*];
@@ -86,7 +90,7 @@ macro_rules! checks {
 
         const ROWS: &[Row] = &[$($(Row {
             name: $name,
-            about: concat!($($about),+),
+            description: concat!($($description),+),
             is_advice: $is_advice,
             rules: &[$(Rule::$rule),+],
             needs: &[$(Need::$need),*],
@@ -394,26 +398,27 @@ impl Check {
         ROWS[self as usize].name
     }
 
-    /// The sentences in `docs/checks.md`.
+    /// The description of this check in `docs/checks.md`.
     pub const fn about(self) -> &'static str {
-        ROWS[self as usize].about.trim_ascii_start()
+        ROWS[self as usize].description.trim_ascii_start()
     }
 
-    /// For a name that a user or another node has written.
+    /// Looks up a check by its stable name, which a user or another node has written.
     pub fn named(name: &str) -> Option<Self> {
         Some(Self::ALL[ROWS.iter().position(|row| row.name == name)?])
     }
 
-    /// Whether its findings leave the verdict as it is.
+    /// Whether the findings of this check are only advice, and so leave the verdict as it is.
     pub const fn is_advice(self) -> bool {
         ROWS[self as usize].is_advice
     }
 
-    /// Those that can report it.
+    /// The rules that can report this check.
     pub(crate) const fn rules(self) -> &'static [Rule] {
         ROWS[self as usize].rules
     }
 
+    /// The facts without which the verdict lists this check as unchecked.
     pub const fn needs(self) -> &'static [Need] {
         ROWS[self as usize].needs
     }
@@ -422,18 +427,21 @@ impl Check {
         ROWS[self as usize].traits.contains(&wanted)
     }
 
-    /// The rule in `docs/monitoring/alerts.yml` that fires for its findings.
+    /// The alert in `docs/monitoring/alerts.yml` that fires for the findings of this check.
     pub fn alert(self) -> Option<&'static str> {
-        Some(ROWS[self as usize].alert)
-            .filter(|name| !name.is_empty())
-            .or_else(|| (!self.is_advice()).then_some(GENERAL_ALERT))
+        let dedicated_alert = ROWS[self as usize].alert;
+        if dedicated_alert.is_empty() {
+            (!self.is_advice()).then_some(GENERAL_ALERT)
+        } else {
+            Some(dedicated_alert)
+        }
     }
 
     pub fn is_loss(self) -> bool {
         self.has(Trait::Loss)
     }
 
-    /// Whether it reports a newer metadata.version.
+    /// Whether this check reports a newer metadata.version.
     pub const fn is_upgrade(self) -> bool {
         matches!(
             self,

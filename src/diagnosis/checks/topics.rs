@@ -1,4 +1,4 @@
-//! The settings and the replicas of topics: one finding for each weakness.
+//! The configs and the replica placement of topics: one finding for each weakness.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -22,6 +22,7 @@ use crate::facts::survey::{Scope, Survey};
 use crate::finding::Finding;
 use crate::remedies::{Action, FEWER_REPLICAS_COST, LOWER_MIN_ISR_COST};
 
+/// The advice if kraftd has to guess the brokers' `min.insync.replicas`.
 pub(crate) const STATE_MIN_ISR: &str = "Set a cluster-wide default, or tell kraftd the brokers' \
     value: pass --min-isr or --bootstrap-server to this command or to `kraftd observe`, or set \
     min.insync.replicas in a controller's server.properties.";
@@ -31,8 +32,8 @@ const SEGMENT_BYTES_MIN: &str = "1048576";
 const ADD_REPLICAS: &str = "Add replicas, at most one for each broker: `kraftd plan --topic NAME \
     --replication-factor N` plans the reassignment.";
 
-/// The check, what the topics have, and the remedy.
-const fn words(weakness: Weakness) -> (Check, &'static str, &'static str) {
+/// Returns the check for a weakness, the text that follows "N topics have", and the advice.
+const fn check_and_wording(weakness: Weakness) -> (Check, &'static str, &'static str) {
     match weakness {
         Weakness::SingleReplica => (
             Check::SingleReplica,
@@ -103,11 +104,12 @@ const fn words(weakness: Weakness) -> (Check, &'static str, &'static str) {
     }
 }
 
-/// The change of the configuration that removes the weakness.
-fn change(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<Action> {
+/// The config change that removes the weakness from a topic, if one is safe.
+fn config_fix(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<Action> {
     let resource = ConfigResource::topic(topic);
     Some(match weakness {
-        // The change would stop writes, or clear the eligible leaders of an offline partition.
+        // The topic has an unhealthy or reassigning partition. The change could stop writes, or
+        // clear the eligible leader replicas of an offline partition.
         Weakness::WeakMinIsr if subject.counts.of_name(topic).is_some() => return None,
         // The topic can have a higher minimum that kraftd may not read.
         Weakness::WeakMinIsr if subject.lacks(Need::TopicSettings) => return None,
@@ -120,72 +122,89 @@ fn change(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<Acti
             Action::SetConfig(resource, SEGMENT_BYTES.into(), SEGMENT_BYTES_MIN.into())
         }
         Weakness::SmallLimit => {
-            let own = subject.image().topic_config(topic)?;
+            let config = subject.image().topic_config(topic)?;
             let keys = TOPIC_SIZE_LIMITS.into_iter();
-            let keys = keys.filter(|key| own.get(key).is_some_and(is_too_small));
+            let keys = keys.filter(|key| config.get(key).is_some_and(is_too_small));
             Action::DeleteConfigs(resource, keys.map(str::to_owned).collect())
         }
         Weakness::Throttled => {
-            let own = subject.image().topic_config(topic)?;
-            let keys = THROTTLED.into_iter().filter(|key| own.get(key).is_some());
+            let config = subject.image().topic_config(topic)?;
+            let keys = THROTTLED
+                .into_iter()
+                .filter(|key| config.get(key).is_some());
             Action::DeleteConfigs(resource, keys.map(str::to_owned).collect())
         }
         _ => return None,
     })
 }
 
-/// Whether the active controller is known to fence early, also beside unclean elections.
+/// Whether the active controller is known to fence crashed brokers early even if their topics allow
+/// unclean elections.
 fn fences_early(subject: &Subject<'_>) -> bool {
     let quorum = subject.quorum();
     quorum.leader.is_some() && !quorum.is_led_by_java() && subject.policy().detects_all_crashes()
 }
 
-/// The accepted topics get a finding of their own.
+/// Returns one finding for each weakness. The topics for which the user has accepted a weakness get
+/// a separate finding.
 pub(crate) fn findings(
     subject: &Subject<'_>,
     survey: &Survey,
-    accepted: &Acceptance,
+    acceptance: &Acceptance,
 ) -> Vec<Finding> {
-    let mut found = Vec::from_iter(assumed_min_isr(subject, survey));
-    for (&weakness, all) in &subject.counts.weaknesses {
-        let is_moving = |name: &Arc<str>| {
+    let mut findings = Vec::from_iter(assumed_min_isr(subject, survey));
+    for (&weakness, topics) in &subject.counts.weaknesses {
+        // A topic that is being reassigned still needs its throttle.
+        let is_reassigning = |name: &Arc<str>| {
             let counts = subject.counts.of_name(name);
-            counts.is_some_and(|it| it[Condition::Reassigning as usize] > 0)
+            counts.is_some_and(|by_condition| by_condition[Condition::Reassigning as usize] > 0)
         };
-        let mut all = Cow::Borrowed(all);
-        if weakness == Weakness::Throttled && all.iter().any(is_moving) {
-            all.to_mut().retain(|name| !is_moving(name));
+        let mut topics = Cow::Borrowed(topics);
+        if weakness == Weakness::Throttled && topics.iter().any(is_reassigning) {
+            topics.to_mut().retain(|name| !is_reassigning(name));
         }
-        let (check, ..) = words(weakness);
-        if accepted.selects_topics(check, subject.now) {
-            let covered = all
+
+        let (check, ..) = check_and_wording(weakness);
+        if acceptance.selects_topics(check, subject.now) {
+            let accepted = topics
                 .to_mut()
-                .extract_if(.., |name| accepted.covers_topic(check, name, subject.now));
-            found.extend(of_weakness(subject, weakness, &covered.collect()));
+                .extract_if(.., |name| acceptance.covers_topic(check, name, subject.now));
+            findings.extend(of_weakness(subject, weakness, &accepted.collect()));
         }
-        found.extend(of_weakness(subject, weakness, &all));
+        findings.extend(of_weakness(subject, weakness, &topics));
     }
-    found
+    findings
 }
 
+/// Builds the finding for those of `weak_topics` that are in the scope.
 fn of_weakness(
     subject: &Subject<'_>,
     weakness: Weakness,
-    all: &BTreeSet<Arc<str>>,
+    weak_topics: &BTreeSet<Arc<str>>,
 ) -> Option<Finding> {
-    let is_alone = weakness == Weakness::SingleReplica && subject.image().brokers().len() < 2;
+    // A cluster of one broker cannot have a second replica.
+    let is_unavoidable = weakness == Weakness::SingleReplica && subject.image().brokers().len() < 2;
+    if is_unavoidable || weak_topics.is_empty() {
+        return None;
+    }
+
     let (topics, total): (Vec<Arc<str>>, usize) = match subject.scope {
-        _ if is_alone || all.is_empty() => return None,
-        Scope::Topic(name) if all.contains(name) => (vec![name.into()], 1),
+        Scope::Topic(name) if weak_topics.contains(name) => (vec![name.into()], 1),
         Scope::Topic(_) | Scope::Broker(_) => return None,
         Scope::Cluster => {
-            let internal = INTERNAL.into_iter().filter_map(|name| all.get(name));
-            let others = all.iter().filter(|it| !INTERNAL.contains(&&***it));
-            let first = internal.chain(others).take(subject.listed_max());
-            (first.cloned().collect(), all.len())
+            // The list is cut, so the internal topics go first.
+            let internal = INTERNAL
+                .into_iter()
+                .filter_map(|name| weak_topics.get(name));
+            let others = weak_topics
+                .iter()
+                .filter(|name| !INTERNAL.contains(&&***name));
+            let listed = internal.chain(others).take(subject.listed_max());
+            (listed.cloned().collect(), weak_topics.len())
         }
     };
-    let (check, what, advice) = words(weakness);
+
+    let (check, description, advice) = check_and_wording(weakness);
     let advice = match weakness {
         Weakness::UncleanElection if fences_early(subject) => format!(
             "{advice} If all replicas crash within seconds, such an election can also lose the \
@@ -198,13 +217,14 @@ fn of_weakness(
         _ => advice.to_owned(),
     };
     let text = format!(
-        "{} {} {what}: {}.",
+        "{} {} {description}: {}.",
         count(total, "topic"),
         form(total, "has", "have"),
         examples(&topics, total)
     );
-    let first = topics.iter().take(subject.examples_max());
-    let actions = first.filter_map(|name| change(subject, weakness, name));
+
+    let example_topics = topics.iter().take(subject.examples_max());
+    let actions = example_topics.filter_map(|name| config_fix(subject, weakness, name));
     Some(Finding {
         remedies: actions.map(Into::into).collect(),
         topics,
@@ -212,15 +232,19 @@ fn of_weakness(
     })
 }
 
-/// The assumption matters only while a partition that depends on it has replicas outside its ISR.
+/// Reports that kraftd guesses `min.insync.replicas`. The guess matters only while a partition that
+/// depends on it has replicas outside its ISR.
 fn assumed_min_isr(subject: &Subject<'_>, survey: &Survey) -> Option<Finding> {
     let defaults = &subject.counts.default_min_isr;
-    let value = defaults.assumed().filter(|_| defaults.is_guessed())?;
+    if !defaults.is_guessed() || !survey.depends_on_assumed_min_isr {
+        return None;
+    }
+
+    let value = defaults.assumed()?;
     let text = format!(
         "The metadata has no default for {MIN_ISR}, so kraftd assumes {value} for topics without \
          their own value. If the brokers' server.properties has a higher value, more partitions \
          may reject acks=all."
     );
-    let is_relevant = survey.depends_on_assumed_min_isr;
-    is_relevant.then(|| Finding::advice(Check::MinIsrAssumed, text, STATE_MIN_ISR))
+    Some(Finding::advice(Check::MinIsrAssumed, text, STATE_MIN_ISR))
 }

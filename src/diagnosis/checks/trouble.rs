@@ -28,112 +28,142 @@ use crate::remedies::explain::{earliest, shortage, would_erase};
 use crate::remedies::premise::Premise;
 use crate::remedies::{Action, Remedy};
 
+/// Returns one finding for each cause of unhealthy partitions, and those for sick and silent
+/// brokers.
 pub(crate) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
+    let mut findings = sick::findings(subject);
+    let diagnoses = subject.quorum().diagnoses();
+
+    let no_partitions = Lists::default();
+    let mut has_elect_command = false;
+    for cause in causes_in_scope(subject, survey) {
+        let lists = survey.causes.get(&cause).unwrap_or(&no_partitions);
+        if sick::explains(subject, &diagnoses, cause, lists) {
+            continue;
+        }
+
+        // A fenced broker that is still running must not get the advice to start it.
+        let cut_off_finding = match cause {
+            Cause::Down(id) => cut_off::finding(subject, id),
+            _ => None,
+        };
+        let mut finding =
+            cut_off_finding.unwrap_or_else(|| finding_with_evidence(subject, cause, lists));
+
+        add_effects(subject, &mut finding, lists);
+        let offline = &lists[Condition::Offline as usize];
+        mention_election(subject, &mut finding, offline, &mut has_elect_command);
+        findings.push(finding);
+    }
+
+    findings.extend(silent_brokers(subject));
+    findings.extend(unconfirmed_brokers(subject));
+    findings
+}
+
+/// The causes that the survey has found at partitions, and the fenced brokers and offline log
+/// directories, which count even if no partition is listed under them.
+fn causes_in_scope(subject: &Subject<'_>, survey: &Survey) -> BTreeSet<Cause> {
     let mut causes: BTreeSet<Cause> = survey.causes.keys().copied().collect();
-    let (mut found, diagnoses) = (sick::findings(subject), subject.quorum().diagnoses());
     for broker in subject.image().brokers().values() {
         let id = broker.id.0;
         if ![Scope::Cluster, Scope::Broker(id)].contains(&subject.scope) {
             continue;
         }
+
         let load = subject.counts.brokers.get(&id);
         if broker.fenced {
             causes.insert(Cause::Down(id));
-        } else if load.is_some_and(|it| it.offline_directories(broker) > 0) {
+        } else if load.is_some_and(|load| load.offline_directories(broker) > 0) {
             causes.insert(Cause::Directory(id));
         }
     }
-    let (none, mut has_command) = (Lists::default(), false);
-    for cause in causes {
-        let lists = survey.causes.get(&cause).unwrap_or(&none);
-        if sick::explains(subject, &diagnoses, cause, lists) {
-            continue;
-        }
-        let running = match cause {
-            Cause::Down(id) => cut_off::finding(subject, id),
-            _ => None,
-        };
-        let mut finding = running.unwrap_or_else(|| {
-            let mut finding = of_cause(subject, cause, lists);
-            add_progress(subject, &mut finding, cause, lists);
-            if let Cause::Down(id) | Cause::Directory(id) = cause {
-                finding
-                    .advice
-                    .insert_str(0, &possible_causes(subject, id, cause == Cause::Down(id)));
-            }
-            warn_of_empty_disk(subject, &mut finding, &lists[Condition::Offline as usize]);
-            finding
-        });
-        add_effects(subject, &mut finding, lists);
-        let offline = &lists[Condition::Offline as usize];
-        mention_election(subject, &mut finding, offline, &mut has_command);
-        found.push(finding);
-    }
-    found.extend(silent_brokers(subject));
-    found.extend(unconfirmed_brokers(subject));
-    found
+    causes
 }
 
-/// One command covers all partitions, so only one finding has it. For a topic, the explanations do.
+/// Builds the finding for a cause, and adds to its advice what kraftd has measured and observed.
+fn finding_with_evidence(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
+    let mut finding = of_cause(subject, cause, lists);
+    add_progress(subject, &mut finding, cause, lists);
+
+    if let Cause::Down(id) | Cause::Directory(id) = cause {
+        let sentences = possible_causes(subject, id, cause == Cause::Down(id));
+        finding.advice.insert_str(0, &sentences);
+    }
+
+    warn_of_empty_disk(subject, &mut finding, &lists[Condition::Offline as usize]);
+    finding
+}
+
+/// Adds how the `offline` partitions can get a leader: through the comparison that the controller
+/// is running, or with `kraftd elect`.
 fn mention_election(
     subject: &Subject<'_>,
     finding: &mut Finding,
     offline: &Listed,
-    has_command: &mut bool,
+    has_elect_command: &mut bool,
 ) {
-    let (compared, others): (Vec<_>, Vec<_>) = subject
+    let (compared, not_compared): (Vec<_>, Vec<_>) = subject
         .partitions(offline)
-        .partition(|it| is_compared(subject, *it));
-    let note = subject.notes(NoteKind::Comparing).next();
-    if let Some(note) = note.filter(|_| !compared.is_empty()) {
+        .partition(|partition| is_compared(subject, *partition));
+
+    if !compared.is_empty()
+        && let Some(noted) = subject.notes(NoteKind::Comparing).next()
+    {
         if let Some(advice) = comparisons::of_loading_broker(subject, finding) {
             finding.advice = advice;
         }
         finding.advice += &format!(
             " The controller is comparing the replicas' logs, and will then elect a leader. For \
              {}.",
-            note.note
+            noted.note
         );
         finding.advice += &comparisons::awaited(subject);
         finding.remedies.push(Action::AwaitComparison.into());
     }
-    let runs = |it: Partition<'_>| {
-        it.replicas()
-            .iter()
-            .any(|id| subject.image().may_lead(it, *id))
+
+    let has_running_replica = |partition: Partition<'_>| {
+        let mut replicas = partition.replicas().iter();
+        replicas.any(|id| subject.image().may_lead(partition, *id))
     };
-    if others.iter().any(|it| runs(it.state))
-        && !matches!(subject.scope, Scope::Topic(_))
-        && !std::mem::replace(has_command, true)
-    {
+    let can_elect = not_compared
+        .iter()
+        .any(|partition| has_running_replica(partition.state));
+
+    // One command covers all partitions, so only the first finding gets it. If the scope is a
+    // topic, the explanations of its partitions have the commands.
+    if can_elect && !matches!(subject.scope, Scope::Topic(_)) && !*has_elect_command {
+        *has_elect_command = true;
         finding.advice += " `kraftd elect` shows the best running replica of each offline \
                            partition; as a last resort, add --execute.";
         finding.remedies.push(Action::CompareReplicas.into());
     }
 }
 
-const WAIT_ADVICE: &str = "The election waits up to a minute after a broker starts, or up to 5 \
-    minutes while a broker loads its logs. kraftd.election.compare.ms sets another limit.";
-const REFILLED: &str = "Such a replica is refilled from its leader. An offline partition needs the \
-    old disk or `kraftd elect`: do not enable unclean elections. See \
+const COMPARISON_WAIT_ADVICE: &str = "The election waits up to a minute after a broker starts, or \
+    up to 5 minutes while a broker loads its logs. kraftd.election.compare.ms sets another limit.";
+const REPLACED_DISK_ADVICE: &str = "Such a replica is refilled from its leader. An offline \
+    partition needs the old disk or `kraftd elect`: do not enable unclean elections. See \
     docs/guide/emergencies.md#a-disk-was-replaced.";
 
+/// Builds the basic finding for a cause. `lists` has the partitions that it affects.
 fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
     let mut offline = subject.partitions(&lists[Condition::Offline as usize]);
-    let is_waiting = offline.all(|it| is_compared(subject, it));
-    let (check, broker, what, advice) = match cause {
+    let awaits_comparison = offline.all(|partition| is_compared(subject, partition));
+
+    let (check, broker, statement, advice) = match cause {
         Cause::Down(id) => return broker_down::finding(subject, id, lists),
         Cause::Directory(id) if subject.quorum().has_note(NodeId(id), NoteKind::NewDisk) => (
             Check::DirectoryOffline,
             Some(id),
             format!("Broker {id} has replicas on a disk that was replaced"),
-            REFILLED.to_owned(),
+            REPLACED_DISK_ADVICE.to_owned(),
         ),
         Cause::Directory(id) => (
             Check::DirectoryOffline,
             Some(id),
             format!("Broker {id} has replicas in an offline log directory"),
-            directory_cure(subject, id),
+            offline_directory_advice(subject, id),
         ),
         Cause::Lagging(id) => (
             Check::ReplicaLagging,
@@ -143,7 +173,9 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
                 "If the broker has just restarted, wait. Otherwise check the log and the disk of \
                  broker {id}. The cause can also be a leader that it cannot reach (broker ids: \
                  {}).",
-                list(others(subject, lists, id, |it| vec![it.leader()]))
+                list(other_brokers(subject, lists, id, |state| vec![
+                    state.leader()
+                ]))
             ),
         ),
         Cause::Unfollowed(id) => (
@@ -157,11 +189,11 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
                  {id} at its advertised.listeners, and check its log and its disk."
             ),
         ),
-        Cause::NoCandidate if is_waiting => (
+        Cause::NoCandidate if awaits_comparison => (
             Check::ComparingReplicas,
             None,
             "A leader election is waiting for a comparison of the replicas' logs".to_owned(),
-            WAIT_ADVICE.to_owned(),
+            COMPARISON_WAIT_ADVICE.to_owned(),
         ),
         Cause::NoCandidate => (
             Check::NoCandidate,
@@ -180,13 +212,14 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
                 .to_owned(),
         ),
     };
+
     let since = earliest(subject, lists);
-    let text = format!("{what}{}.", Since::clause(since, subject.now));
+    let text = format!("{statement}{}.", Since::clause(since, subject.now));
     Finding {
         since,
         ends_with_since: true,
         brokers: Vec::from_iter(broker),
-        remedies: actions(subject, cause, lists)
+        remedies: actions_for_cause(subject, cause, lists)
             .into_iter()
             .map(Remedy::from)
             .collect(),
@@ -194,40 +227,48 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
     }
 }
 
-fn directory_cure(subject: &Subject<'_>, id: i32) -> String {
-    let is_described = subject
+fn offline_directory_advice(subject: &Subject<'_>, id: i32) -> String {
+    let has_described_log_dirs = subject
         .facts
         .brokers
         .get(&id)
         .is_some_and(|broker| broker.directories.is_some());
-    let cure = match subject.refutes(Premise::HasFailedDisk(id)) {
-        true => "The broker reports no failed directory. Put the missing one back into log.dirs",
-        false if is_described => "The broker's log says why it failed. Repair or replace the disk",
-        false => "Check that each volume is mounted and in log.dirs. Repair a disk that has failed",
+    let fix = if subject.refutes(Premise::HasFailedDisk(id)) {
+        "The broker reports no failed directory. Put the missing one back into log.dirs"
+    } else if has_described_log_dirs {
+        "The broker's log says why it failed. Repair or replace the disk"
+    } else {
+        "Check that each volume is mounted and in log.dirs. Repair a disk that has failed"
     };
+
     format!(
-        "{cure}, then restart broker {id}. A new disk must be formatted first: see \
+        "{fix}, then restart broker {id}. A new disk must be formatted first: see \
          docs/guide/emergencies.md#a-disk-failed."
     )
 }
 
-/// Adds what is measured of the missing followers. One that does not advance gets no advice to
-/// wait.
+/// Adds the measured progress of the followers that are out of sync. If none of them advances, the
+/// advice to wait is replaced.
 fn add_progress(subject: &Subject<'_>, finding: &mut Finding, cause: Cause, lists: &Lists) {
     let followers = match cause {
         Cause::Lagging(id) => vec![id],
-        Cause::Unfollowed(id) => others(subject, lists, id, |state| state.replicas().to_vec()),
-        Cause::Reassignment => others(subject, lists, -1, |state| state.adding().to_vec()),
+        Cause::Unfollowed(id) => {
+            other_brokers(subject, lists, id, |state| state.replicas().to_vec())
+        }
+        Cause::Reassignment => other_brokers(subject, lists, -1, |state| state.adding().to_vec()),
         Cause::Down(_) | Cause::Directory(_) | Cause::NoCandidate => return,
     };
-    let is_move = cause == Cause::Reassignment;
-    let known = Vec::from_iter(
-        followers
-            .iter()
-            .filter_map(|id| subject.facts.progress(subject.image(), *id, is_move)),
-    );
-    if !known.is_empty() && known.iter().all(|progress| progress.is_stuck) {
-        let leaders = list(others(subject, lists, -1, |state| vec![state.leader()]));
+    let is_reassignment = cause == Cause::Reassignment;
+    let measurements = Vec::from_iter(followers.iter().filter_map(|id| {
+        subject
+            .facts
+            .progress(subject.image(), *id, is_reassignment)
+    }));
+
+    if !measurements.is_empty() && measurements.iter().all(|progress| progress.is_stuck) {
+        let leaders = list(other_brokers(subject, lists, -1, |state| {
+            vec![state.leader()]
+        }));
         finding.advice = format!(
             "Look for ReplicaFetcher errors in the follower's log. Check its disk, and its \
              connections to the leaders ({leaders}): their advertised.listeners, the certificates \
@@ -240,72 +281,96 @@ fn add_progress(subject: &Subject<'_>, finding: &mut Finding, cause: Cause, list
             finding.check = Check::ReplicaStuck;
         }
     }
+
     let sentences = String::from_iter(
-        known
+        measurements
             .into_iter()
-            .map(|known| progress::sentence(known) + " "),
+            .map(|measurement| progress::sentence(measurement) + " "),
     );
     finding.advice.insert_str(0, &sentences);
-    if !is_move {
-        blame_throttle(subject, finding, lists);
+
+    if !is_reassignment {
+        add_throttle_removal(subject, finding, lists);
     }
 }
 
-/// In the order of their likelihood: the metadata does not show which end of a connection fails.
-fn actions(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Vec<Action> {
-    let (id, others) = match cause {
+/// The actions that can remove a cause, in the order of their likelihood. Both ends of the
+/// replication are inspected: the metadata does not show which end of a connection fails.
+fn actions_for_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Vec<Action> {
+    let (id, peers) = match cause {
         Cause::Directory(id) => return vec![Action::RepairDirectory(id)],
-        Cause::Lagging(id) => (id, others(subject, lists, id, |it| vec![it.leader()])),
-        Cause::Unfollowed(id) => (id, others(subject, lists, id, |it| it.replicas().to_vec())),
+        Cause::Lagging(id) => (
+            id,
+            other_brokers(subject, lists, id, |state| vec![state.leader()]),
+        ),
+        Cause::Unfollowed(id) => (
+            id,
+            other_brokers(subject, lists, id, |state| state.replicas().to_vec()),
+        ),
         Cause::Reassignment => {
-            let added = others(subject, lists, -1, |it| it.adding().to_vec());
+            let added = other_brokers(subject, lists, -1, |state| state.adding().to_vec());
             return added.into_iter().map(Action::WaitFor).collect();
         }
         Cause::Down(_) | Cause::NoCandidate => return Vec::new(),
     };
-    let suspects = [id].into_iter().chain(others).map(Action::Inspect);
+
+    let suspects = [id].into_iter().chain(peers).map(Action::Inspect);
     [Action::WaitFor(id)].into_iter().chain(suspects).collect()
 }
 
-/// The first brokers other than `id` that `select` finds in the listed partitions.
-fn others(
+/// The first few brokers that `select` finds in the listed partitions, without `excluded_id`.
+/// Callers that exclude no broker pass -1, which is also the leader of an offline partition.
+fn other_brokers(
     subject: &Subject<'_>,
     lists: &Lists,
-    id: i32,
+    excluded_id: i32,
     select: fn(Partition<'_>) -> Vec<i32>,
 ) -> Vec<i32> {
-    let partitions = lists.iter().flat_map(|it| subject.partitions(it));
-    let ids = BTreeSet::from_iter(partitions.flat_map(|it| select(it.state)));
+    let partitions = lists.iter().flat_map(|listed| subject.partitions(listed));
+    let ids = BTreeSet::from_iter(partitions.flat_map(|partition| select(partition.state)));
     ids.into_iter()
-        .filter(|it| *it != id)
+        .filter(|id| *id != excluded_id)
         .take(EXAMPLES_MAX)
         .collect()
 }
 
-/// A throttle that a reassignment has left behind can keep a replica out of sync for ever.
-fn blame_throttle(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
+/// Advises to remove a replication throttle that a finished reassignment has left behind. Such a
+/// throttle can keep a replica out of sync for ever.
+fn add_throttle_removal(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
     let topics = lists.iter().flat_map(Listed::topics);
     let mut configs = topics.filter_map(|name| subject.image().topic_config(name));
-    if configs.any(|it| THROTTLED.iter().any(|key| it.get(key).is_some()))
-        && let Some(throttle) =
-            moves::throttles(subject, &moves::RATES).filter(|it| !it.remedies.is_empty())
+    let has_throttled_replicas =
+        configs.any(|config| THROTTLED.iter().any(|key| config.get(key).is_some()));
+
+    if has_throttled_replicas
+        && let Some(throttle) = moves::throttles(subject, &moves::RATES)
+        && !throttle.remedies.is_empty()
     {
         finding.advice += " First remove the replication throttle, which no reassignment needs:";
         finding.remedies.splice(..0, throttle.remedies);
     }
 }
 
-/// Kafka elects the last replica in sync whatever is left of it.
+/// Warns that the broker of offline partitions can return with an empty disk. Kafka elects the last
+/// in-sync replica even if its log is gone, and the other replicas then truncate theirs.
 fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Listed) {
-    let shared =
-        || (subject.partitions(offline).map(|it| it.state)).filter(|it| it.replicas().len() > 1);
-    let (&[id], Some(_)) = (&finding.brokers[..], shared().next()) else {
+    let &[id] = &finding.brokers[..] else {
         return;
     };
-    if subject.quorum().has_note(NodeId(id), NoteKind::NewDisk) {
+
+    // Only a partition with several replicas has others to erase. The replicas on a disk that is
+    // known to be new are already kept from leading.
+    let replicated_partitions = || {
+        let states = subject.partitions(offline).map(|partition| partition.state);
+        states.filter(|state| state.replicas().len() > 1)
+    };
+    if replicated_partitions().next().is_none()
+        || subject.quorum().has_note(NodeId(id), NoteKind::NewDisk)
+    {
         return;
     }
-    if shared().any(|it| would_erase(subject, it, id)) {
+
+    if replicated_partitions().any(|state| would_erase(subject, state, id)) {
         finding.remedies = vec![Action::StopBroker(id).into()];
         finding.advice = format!("Stop broker {id} now: it is starting without a log directory.");
     }
@@ -318,16 +383,19 @@ fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Li
     };
 }
 
-/// ` (1 in sync, 2 needed)` if that is true of all these partitions, and else nothing.
+/// Returns a text such as ` (1 in sync, 2 needed)` if it is true of all listed partitions, and
+/// otherwise an empty string.
 fn common_shortage(subject: &Subject<'_>, listed: &Listed) -> String {
     let partitions = subject.partitions(listed);
-    let shortages = BTreeSet::from_iter(partitions.map(|found| shortage(subject, found)));
+    let shortages = BTreeSet::from_iter(partitions.map(|partition| shortage(subject, partition)));
     match shortages.first() {
         Some(only) if shortages.len() == 1 && !listed.is_cut() => format!(" ({only})"),
         _ => String::new(),
     }
 }
 
+/// Adds the affected partitions and their topics to the finding, and raises its severity to that of
+/// their worst condition.
 fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
     for (condition, listed) in Condition::ALL.into_iter().zip(lists) {
         let total = listed.count;
@@ -360,29 +428,39 @@ fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
         finding.effects.push(effect.with_applications());
     }
 
-    // The advice for an offline partition can end in an election, so its price comes first.
+    // The advice for an offline partition can end in an election, so name what that can cost if the
+    // partition belongs to a coordinator.
     for (topic, _) in lists[Condition::Offline as usize].coordinator_topics() {
         finding.advice += &format!(" {}", topic.election_risk());
     }
 
-    let names = lists.iter().flat_map(Listed::topics);
-    finding.topics = BTreeSet::from_iter(names).into_iter().cloned().collect();
-    let offline = lists[Condition::Offline as usize].names().next();
-    if let (Some(name), Scope::Cluster | Scope::Broker(_)) = (offline, subject.scope) {
+    let topic_names = lists.iter().flat_map(Listed::topics);
+    finding.topics = BTreeSet::from_iter(topic_names)
+        .into_iter()
+        .cloned()
+        .collect();
+
+    let first_offline = lists[Condition::Offline as usize].names().next();
+    if let (Some(name), Scope::Cluster | Scope::Broker(_)) = (first_offline, subject.scope) {
         let topic = word(&name.topic);
         finding.advice += &format!(" `kraftd status --topic {topic}` lists all fixes.");
     }
 }
 
-/// A broker that has crashed stays in every ISR until its session ends.
+/// Reports the unfenced brokers that have stopped fetching metadata. A broker that has crashed
+/// stays in every ISR until its session ends.
 fn silent_brokers(subject: &Subject<'_>) -> Vec<Finding> {
-    let ages = subject.quorum().fetch_ages_ms.iter();
-    let silent = ages.filter(|(id, ms)| {
-        let is_active = subject.image().broker(**id).is_some_and(|it| !it.fenced);
-        is_active && **ms > BROKER_SILENT_MS && !subject.quorum().has_note(**id, NoteKind::Sick)
+    let fetch_ages = subject.quorum().fetch_ages_ms.iter();
+    let silent = fetch_ages.filter(|(id, age_ms)| {
+        let is_active = subject
+            .image()
+            .broker(**id)
+            .is_some_and(|broker| !broker.fenced);
+        is_active && **age_ms > BROKER_SILENT_MS && !subject.quorum().has_note(**id, NoteKind::Sick)
     });
-    let findings = silent.map(|(id, ms)| {
-        let time = Timestamp(subject.now.0.saturating_sub_unsigned(*ms));
+
+    let findings = silent.map(|(id, age_ms)| {
+        let time = Timestamp(subject.now.0.saturating_sub_unsigned(*age_ms));
         let since = Some(Since::exactly(time));
         let clause = Since::clause(since, subject.now);
         let text = format!("Broker {id} is not fenced, but has fetched no metadata{clause}.");
@@ -398,18 +476,28 @@ fn silent_brokers(subject: &Subject<'_>) -> Vec<Finding> {
     findings.collect()
 }
 
-/// A new leader gives every active broker a whole session, also those that have died.
+/// Reports the unfenced brokers that have not fetched from the quorum's new leader. That leader
+/// gives every active broker a whole session, also those that have died.
 fn unconfirmed_brokers(subject: &Subject<'_>) -> Option<Finding> {
-    let quorum = Some(subject.quorum()).filter(|it| it.is_whole)?;
+    // Only a complete list of the leader's observers shows that a broker has not fetched.
+    let quorum = subject.quorum();
+    if !quorum.is_whole {
+        return None;
+    }
+
     let has_fetched = |id: &NodeId| quorum.fetch_ages_ms.contains_key(id) || quorum.has_voter(*id);
-    let brokers = subject.image().brokers().iter();
-    let missing = brokers
-        .filter(|(id, it)| !it.fenced && !has_fetched(id) && !quorum.has_note(**id, NoteKind::Sick))
+    let registered = subject.image().brokers().iter();
+    let missing = registered
+        .filter(|(id, broker)| {
+            !broker.fenced && !has_fetched(id) && !quorum.has_note(**id, NoteKind::Sick)
+        })
         .map(|(id, _)| id.0);
+
     // Only the log shows that a broker has become active under this leader.
     let lacks_log = subject.lacks(Need::Log);
     let brokers =
         Vec::from_iter(missing.filter(|id| lacks_log || subject.timeline.precedes_leader(*id)));
+
     let text = format!(
         "{} not fetched metadata from the current active controller yet, such as broker {}.",
         count(brokers.len(), "broker") + if brokers.len() == 1 { " has" } else { " have" },

@@ -1,4 +1,4 @@
-//! Advice on the levels of features, and on what a higher level changes.
+//! Advice on feature levels such as `metadata.version`, and on what a higher level changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,16 +17,22 @@ use crate::remedies::Action;
 
 fn level_name(level: i16) -> String {
     let known = MetadataVersion::from_level(level);
-    known.map_or_else(|| format!("level {level}"), |it| it.name().to_owned())
+    known.map_or_else(
+        || format!("level {level}"),
+        |version| version.name().to_owned(),
+    )
 }
 
-fn with_own_limit(advice: &str, level: i16) -> String {
-    match level > MetadataVersion::LATEST_PRODUCTION.level() {
-        true => format!(
+/// Puts a warning before `advice` if this release of kraftd does not support that level of
+/// `metadata.version`.
+fn with_kraftd_warning(advice: &str, level: i16) -> String {
+    if level > MetadataVersion::LATEST_PRODUCTION.level() {
+        format!(
             "Upgrade kraftd first: this release cannot run a controller at that level, and may be \
              unable to read the log. {advice}"
-        ),
-        false => advice.to_owned(),
+        )
+    } else {
+        advice.to_owned()
     }
 }
 
@@ -34,156 +40,249 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     min_isr_in_files(subject).into_iter().chain(levels(subject))
 }
 
-/// When eligible leader replicas are turned on, the controller stores its own minimum as the
-/// cluster's default, and removes the values of single brokers.
+/// Reports a `min.insync.replicas` that only the brokers' static config has. When eligible leader
+/// replicas are turned on, the controller stores its own minimum as the cluster's default, and
+/// removes the values of single brokers.
 fn min_isr_in_files(subject: &Subject<'_>) -> Option<Finding> {
     let image = subject.image();
-    let is_open = image.features().level(ELR_VERSION) == 0
+    let would_be_replaced = image.features().level(ELR_VERSION) == 0
         && subject.counts.default_min_isr.assumed().is_some()
         && image.topic_count() > 0;
-    let value = subject
-        .facts
-        .min_isr(image)
-        .filter(|value| is_open && *value > 1)?;
+    let value = subject.facts.min_isr(image)?;
+    if !would_be_replaced || value <= 1 {
+        return None;
+    }
+
     let text = format!(
         "The brokers have {MIN_ISR}={value}, but the cluster has no default. Turning on \
          {ELR_VERSION} replaces that value with the controller's, which is 1 unless its \
          server.properties sets another."
     );
-    // A stopped broker can have a higher value, which the command would lower.
-    let all = subject.facts.broker_settings(image);
-    let equal = all.filter(|(_, own)| own.get(MIN_ISR) == Some(&value.to_string()));
-    let are_equal = equal.count() == image.brokers().len();
-    let advice = match are_equal {
-        true => "Before you turn that feature on, set the value as the cluster-wide default:",
-        false => {
-            "Before you turn that feature on, choose one value, and set it as the cluster-wide \
-             default. A value below the highest one lowers the minimum at some brokers, so fewer \
-             broker failures can lose acknowledged messages."
-        }
+
+    // Offer a command only if all registered brokers are known to have this value. A stopped broker
+    // can have a higher one, which the command would lower.
+    let broker_configs = subject.facts.broker_settings(image);
+    let agreeing =
+        broker_configs.filter(|(_, configs)| configs.get(MIN_ISR) == Some(&value.to_string()));
+    let all_agree = agreeing.count() == image.brokers().len();
+    let advice = if all_agree {
+        "Before you turn that feature on, set the value as the cluster-wide default:"
+    } else {
+        "Before you turn that feature on, choose one value, and set it as the cluster-wide \
+         default. A value below the highest one lowers the minimum at some brokers, so fewer \
+         broker failures can lose acknowledged messages."
     };
+
     let action = Action::SetConfig(
         ConfigResource::all_brokers(),
         MIN_ISR.into(),
         value.to_string(),
     );
     Some(Finding {
-        remedies: Vec::from_iter(are_equal.then(|| action.into())),
+        remedies: Vec::from_iter(all_agree.then(|| action.into())),
         ..Finding::advice(Check::MinIsrInFiles, text, advice)
     })
 }
 
-/// As in the controller, every registered node counts, also one that does not run.
-fn levels(subject: &Subject<'_>) -> Vec<Finding> {
-    let image = subject.image();
-    let highest = |features: &BTreeMap<String, FeatureRange>| {
-        features.get(METADATA_VERSION).map_or(0, |(_, max)| *max)
-    };
-    let brokers = image.brokers().values();
-    let brokers = brokers.map(|it| ("broker", it.id, highest(&it.features)));
-    let controllers = image.controllers().values();
-    let controllers = controllers.map(|it| ("controller", it.id, highest(&it.features)));
-    let nodes: Vec<(&str, NodeId, i16)> = brokers.chain(controllers).collect();
-    // Only a broker shows that an upgrade has begun: kraftd supports every level from the start.
-    let of_brokers = nodes.iter().filter(|it| it.0 == "broker");
-    let used = image.features().metadata_version();
-    let (Some(used), Some(common), Some(newest)) = (
-        used.filter(|_| subject.facts.source.unknown_level.is_none()),
-        nodes.iter().map(|(.., level)| *level).min(),
-        of_brokers.map(|(.., level)| *level).max(),
-    ) else {
-        return Vec::new();
-    };
-    let mut found = Vec::new();
-    let (name, uses) = (level_name(common), used.name());
-    let mut voters = subject.quorum().voter_ids();
-    let are_known =
-        used.controller_registration() && voters.all(|id| image.controllers().contains_key(&id));
-    if common > used.level() {
-        let (check, who, advice) = match are_known {
-            true => (
-                Check::UpgradeAvailable,
-                "nodes",
-                "An upgrade can rarely be undone.",
-            ),
-            false => (
-                Check::UpgradeUnknown,
-                "registered nodes",
-                "Not every controller is registered: check their releases first. An upgrade can \
-                 rarely be undone.",
-            ),
-        };
-        let advice = &with_own_limit(advice, common);
-        let text = format!(
-            "All {} {who} support {METADATA_VERSION} {name}; the cluster uses {uses}.",
-            BTreeSet::from_iter(nodes.iter().map(|it| it.1)).len()
-        );
-        let wait = with_own_limit("Wait until all brokers are running.", common);
-        found.push(match image.brokers().values().all(|it| it.is_active()) {
-            true => Finding {
-                remedies: vec![Action::UpgradeFeature(METADATA_VERSION, common).into()],
-                ..Finding::advice(check, text, advice)
-            },
-            false => Finding::advice(check, text, &wait),
-        });
-    }
-    found.extend(features_behind(subject, used, are_known).filter(|_| common <= used.level()));
-    if newest > common.max(used.level()) {
-        let older = nodes.iter().filter(|(.., level)| *level < newest);
-        let names = older.clone();
-        let names = names.map(|(role, id, level)| format!("{role} {id} ({})", level_name(*level)));
-        let names = Vec::from_iter(names);
-        let text = format!(
-            "The upgrade of {METADATA_VERSION} from {uses} to {} is blocked by {}.",
-            level_name(newest),
-            examples(&names, names.len())
-        );
-        let advice = "Upgrade these nodes, or unregister those that were retired.";
-        let brokers = older.filter(|it| it.0 == "broker").map(|it| it.1.0);
-        found.push(Finding {
-            brokers: brokers.collect(),
-            ..Finding::advice(Check::UpgradeBlocked, text, &with_own_limit(advice, newest))
-        });
-    }
-    found
+/// The highest `metadata.version` that a registered broker or controller supports.
+struct NodeSupport {
+    /// Either `broker` or `controller`, as printed in a finding.
+    role: &'static str,
+    id: NodeId,
+    max_level: i16,
 }
 
-/// An upgrade of `metadata.version` raises no other feature. `kraft.version` changes the kind of
-/// the quorum, which is a decision of its own.
+impl NodeSupport {
+    fn new(role: &'static str, id: NodeId, features: &BTreeMap<String, FeatureRange>) -> Self {
+        let max_level = features.get(METADATA_VERSION).map_or(0, |(_, max)| *max);
+        Self {
+            role,
+            id,
+            max_level,
+        }
+    }
+
+    fn is_broker(&self) -> bool {
+        self.role == "broker"
+    }
+}
+
+/// Reports whether `metadata.version` or another feature can be upgraded, and which nodes block
+/// that.
+fn levels(subject: &Subject<'_>) -> Vec<Finding> {
+    let image = subject.image();
+    let Some(current) = image.features().metadata_version() else {
+        return Vec::new();
+    };
+    if subject.facts.source.unknown_level.is_some() {
+        return Vec::new();
+    }
+
+    // The controller checks an upgrade against every registered node, even one that is not running.
+    let brokers = image.brokers().values();
+    let brokers = brokers.map(|broker| NodeSupport::new("broker", broker.id, &broker.features));
+    let controllers = image.controllers().values();
+    let controllers = controllers
+        .map(|controller| NodeSupport::new("controller", controller.id, &controller.features));
+    let nodes = Vec::from_iter(brokers.chain(controllers));
+
+    // Only a broker shows that an upgrade has begun: kraftd supports every level from the start.
+    let broker_levels = nodes
+        .iter()
+        .filter(|node| node.is_broker())
+        .map(|node| node.max_level);
+    let Some(newest_level) = broker_levels.max() else {
+        return Vec::new();
+    };
+    let Some(common_level) = nodes.iter().map(|node| node.max_level).min() else {
+        return Vec::new();
+    };
+
+    let mut voters = subject.quorum().voter_ids();
+    let all_voters_registered =
+        current.controller_registration() && voters.all(|id| image.controllers().contains_key(&id));
+
+    let mut findings = Vec::new();
+    if common_level > current.level() {
+        findings.push(available_upgrade(
+            subject,
+            &nodes,
+            current,
+            common_level,
+            all_voters_registered,
+        ));
+    } else {
+        findings.extend(features_behind(subject, current, all_voters_registered));
+    }
+    if newest_level > common_level.max(current.level()) {
+        findings.push(blocked_upgrade(&nodes, current, newest_level));
+    }
+    findings
+}
+
+/// The finding for a `level` of `metadata.version` that all registered nodes support.
+fn available_upgrade(
+    subject: &Subject<'_>,
+    nodes: &[NodeSupport],
+    current: MetadataVersion,
+    level: i16,
+    all_voters_registered: bool,
+) -> Finding {
+    let (check, who, advice) = if all_voters_registered {
+        (
+            Check::UpgradeAvailable,
+            "nodes",
+            "An upgrade can rarely be undone.",
+        )
+    } else {
+        (
+            Check::UpgradeUnknown,
+            "registered nodes",
+            "Not every controller is registered: check their releases first. An upgrade can \
+             rarely be undone.",
+        )
+    };
+
+    // A combined node is registered twice, as a broker and as a controller.
+    let node_count = BTreeSet::from_iter(nodes.iter().map(|node| node.id)).len();
+    let text = format!(
+        "All {node_count} {who} support {METADATA_VERSION} {}; the cluster uses {}.",
+        level_name(level),
+        current.name()
+    );
+
+    let mut brokers = subject.image().brokers().values();
+    if !brokers.all(|broker| broker.is_active()) {
+        let advice = with_kraftd_warning("Wait until all brokers are running.", level);
+        return Finding::advice(check, text, &advice);
+    }
+    Finding {
+        remedies: vec![Action::UpgradeFeature(METADATA_VERSION, level).into()],
+        ..Finding::advice(check, text, &with_kraftd_warning(advice, level))
+    }
+}
+
+/// The finding for a `level` of `metadata.version` that a broker supports, but other nodes do not.
+fn blocked_upgrade(nodes: &[NodeSupport], current: MetadataVersion, level: i16) -> Finding {
+    let older_nodes = nodes.iter().filter(|node| node.max_level < level);
+    let names = Vec::from_iter(
+        older_nodes
+            .clone()
+            .map(|node| format!("{} {} ({})", node.role, node.id, level_name(node.max_level))),
+    );
+    let text = format!(
+        "The upgrade of {METADATA_VERSION} from {} to {} is blocked by {}.",
+        current.name(),
+        level_name(level),
+        examples(&names, names.len())
+    );
+
+    let advice = "Upgrade these nodes, or unregister those that were retired.";
+    let older_brokers = older_nodes.filter(|node| node.is_broker());
+    Finding {
+        brokers: older_brokers.map(|node| node.id.0).collect(),
+        ..Finding::advice(
+            Check::UpgradeBlocked,
+            text,
+            &with_kraftd_warning(advice, level),
+        )
+    }
+}
+
+/// Reports the features that are below their default for the `current` `metadata.version`, although
+/// all nodes support that default. An upgrade of `metadata.version` raises no other feature.
 fn features_behind(
     subject: &Subject<'_>,
-    used: MetadataVersion,
-    are_known: bool,
+    current: MetadataVersion,
+    all_voters_registered: bool,
 ) -> Option<Finding> {
     let image = subject.image();
-    let brokers = image.brokers().values().map(|it| &it.features);
-    let nodes = brokers.chain(image.controllers().values().map(|it| &it.features));
-    let others = FEATURES.iter().filter(|it| it.name != KRAFT_VERSION);
-    let levels = others.map(|it| (it.name, it.default_level(used)));
-    let behind = Vec::from_iter(levels.filter(|(name, level)| {
-        let mut ranges = nodes.clone().map(|it| it.get(*name));
+    let broker_features = image.brokers().values().map(|broker| &broker.features);
+    let controller_features = image
+        .controllers()
+        .values()
+        .map(|controller| &controller.features);
+    let node_features = broker_features.chain(controller_features);
+
+    // `kraft.version` changes the kind of the quorum, which is a decision of its own.
+    let features = FEATURES
+        .iter()
+        .filter(|feature| feature.name != KRAFT_VERSION);
+    let defaults = features.map(|feature| (feature.name, feature.default_level(current)));
+    let behind = Vec::from_iter(defaults.filter(|(name, level)| {
+        let mut ranges = node_features.clone().map(|supported| supported.get(*name));
         image.features().level(name) < *level
-            && ranges.all(|range| range.is_some_and(|it| it.1 >= *level))
+            && ranges.all(|range| range.is_some_and(|(_, max)| *max >= *level))
     }));
+    if behind.is_empty() {
+        return None;
+    }
+
     let text = format!(
         "A new cluster with {METADATA_VERSION} {} would also have {}.",
-        used.name(),
+        current.name(),
         list(behind.iter().map(|(name, level)| format!("{name}={level}")))
     );
-    // The controller would write its own minimum as the default, over that of the brokers' files.
+
+    // With eligible leader replicas, the controller would store its own min.insync.replicas as the
+    // default, which overrides the brokers' static config.
     let is_risky = |name| name == ELR_VERSION && subject.counts.default_min_isr.assumed().is_some();
     let mut advice = "Upgrade the features that you want while all nodes are running.".to_owned();
-    if behind.iter().any(|it| is_risky(it.0)) {
+    if behind.iter().any(|(name, _)| is_risky(*name)) {
         advice += &format!(
             " Before you enable {ELR_VERSION}, set a cluster-wide default for min.insync.replicas."
         );
     }
+
     // A controller refuses a level unless it knows that all voters support it.
-    let all_run = are_known && image.brokers().values().all(|it| it.is_active());
-    let safe = behind.iter().filter(|it| all_run && !is_risky(it.0));
-    (!behind.is_empty()).then(|| Finding {
-        remedies: safe
-            .map(|it| Action::UpgradeFeature(it.0, it.1).into())
+    let can_upgrade =
+        all_voters_registered && image.brokers().values().all(|broker| broker.is_active());
+    let safe_upgrades = behind
+        .iter()
+        .filter(|(name, _)| can_upgrade && !is_risky(*name));
+    Some(Finding {
+        remedies: safe_upgrades
+            .map(|&(name, level)| Action::UpgradeFeature(name, level).into())
             .collect(),
         ..Finding::advice(Check::FeaturesBehind, text, &advice)
     })

@@ -17,7 +17,7 @@ use crate::facts::settings::{VOTERS, listed_voters};
 use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::Finding;
 
-/// The voters to which a broker with these settings cannot send heartbeats.
+/// The voters to which a broker with these configs cannot send heartbeats.
 pub(super) fn missing_voters(quorum: &QuorumView, settings: &Settings) -> Vec<NodeId> {
     match listed_voters(settings) {
         Some(listed) if quorum.is_static() => {
@@ -28,7 +28,8 @@ pub(super) fn missing_voters(quorum: &QuorumView, settings: &Settings) -> Vec<No
     }
 }
 
-/// The advice for the active brokers. `cut_off` reports those that are fenced already.
+/// Reports the active brokers with an incomplete list. `cut_off.rs` reports those that are fenced
+/// already.
 pub(crate) fn finding(subject: &Subject<'_>) -> Option<Finding> {
     let mut brokers = Vec::new();
     let mut voters = BTreeSet::new();

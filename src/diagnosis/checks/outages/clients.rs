@@ -19,19 +19,21 @@ use crate::facts::subject::Subject;
 use crate::finding::{Finding, Severity};
 use crate::remedies::Action;
 
-/// Brokers often share a certificate, and then share the finding.
+/// Reports the active brokers whose certificate expires soon or has expired. Brokers often share a
+/// certificate, and then share the finding.
 pub(super) fn certificates(subject: &Subject<'_>) -> Vec<Finding> {
-    let mut groups = BTreeMap::<Validity, Vec<i32>>::new();
+    let mut brokers_by_validity = BTreeMap::<Validity, Vec<i32>>::new();
     for (id, broker) in &subject.facts.brokers {
         let is_active = subject
             .image()
             .broker(NodeId(*id))
             .is_some_and(Broker::is_active);
-        if let Some(validity) = broker.certificate.value().filter(|_| is_active) {
-            groups.entry(*validity).or_default().push(*id);
+        if is_active && let Some(validity) = broker.certificate.value() {
+            brokers_by_validity.entry(*validity).or_default().push(*id);
         }
     }
-    Vec::from_iter(groups.into_iter().filter_map(|(validity, brokers)| {
+
+    Vec::from_iter(brokers_by_validity.into_iter().filter_map(|(validity, brokers)| {
         let (severity, state) = match validity {
             Validity::Lasts => return None,
             Validity::Ends { at } => (
@@ -46,10 +48,9 @@ pub(super) fn certificates(subject: &Subject<'_>) -> Vec<Finding> {
                 "has expired, so new connections fail".to_owned(),
             ),
         };
-        let (noun, names) = (
-            form(brokers.len(), "broker", "brokers"),
-            examples(&brokers, brokers.len()),
-        );
+
+        let noun = form(brokers.len(), "broker", "brokers");
+        let names = examples(&brokers, brokers.len());
         let text = format!("The certificate of {noun} {names} {state}.");
         let advice = "Renew the keystore of each listener; kraftd has checked only one. Open \
                       connections keep working, so do not restart clients. If the inter-broker \
@@ -62,69 +63,81 @@ pub(super) fn certificates(subject: &Subject<'_>) -> Vec<Finding> {
     }))
 }
 
-/// One finding for each broker, about the partitions that it has led since the measurement.
-fn of_stalls(
+/// Returns one finding for each broker that has stalled partitions of the kind that `select` reads.
+/// `describe` builds it from the broker's id, its first stall and the names of the partitions.
+fn findings_for_stalls(
     subject: &Subject<'_>,
     select: fn(&BrokerFacts) -> &Fact<Vec<Stall>>,
     describe: impl Fn(i32, &Stall, &str) -> Finding,
 ) -> Vec<Finding> {
     Vec::from_iter(subject.facts.brokers.iter().filter_map(|(&id, broker)| {
-        let stalls = Vec::from_iter(select(broker).value()?.iter().filter(|stall| {
+        // A stall counts only if the broker has led the partition ever since the measurement.
+        let is_current = |stall: &&Stall| {
             let topic = subject.image().topic_by_name(&stall.topic);
             let state = topic.and_then(|topic| topic.partition(PartitionId(stall.index)));
             state.is_some_and(|state| {
-                (state.leader(), state.leader_epoch()) == (id, stall.leader_epoch)
+                state.leader() == id && state.leader_epoch() == stall.leader_epoch
             })
-        }));
+        };
+        let stalls = Vec::from_iter(select(broker).value()?.iter().filter(is_current));
+        let first_stall = stalls.first()?;
+
         let partitions = Vec::from_iter(stalls.iter().map(|stall| PartitionName {
             topic: stall.topic.as_str().into(),
             index: stall.index,
         }));
-        let found = describe(
-            id,
-            stalls.first()?,
-            &examples(&partitions, partitions.len()),
-        );
+        let finding = describe(id, first_stall, &examples(&partitions, partitions.len()));
+
         let topics = BTreeSet::from_iter(partitions.iter().map(|name| name.topic.clone()));
         Some(Finding {
             brokers: vec![id],
             topics: topics.into_iter().collect(),
             partitions,
-            ..found
+            ..finding
         })
     }))
 }
 
-/// A broker keeps the number of partitions from its start, and serves no group in further ones.
-fn grown_topic(subject: &Subject<'_>, id: i32, first: &Stall, names: &str) -> Option<Finding> {
+/// Reports that `__consumer_offsets` has more partitions than a broker uses. A broker keeps the
+/// partition count from its start, and serves no group in the further partitions.
+fn grown_topic(
+    subject: &Subject<'_>,
+    id: i32,
+    first_stall: &Stall,
+    names: &str,
+) -> Option<Finding> {
     let settings = subject.facts.brokers.get(&id)?.settings.value()?;
     let configured: i32 = settings.get(OFFSETS_PARTITIONS)?.parse().ok()?;
     let total = subject
         .image()
-        .topic_by_name(&first.topic)?
+        .topic_by_name(&first_stall.topic)?
         .partition_count();
+
     let text = format!(
         "{} has {total} partitions, but broker {id} has {OFFSETS_PARTITIONS}={configured}, and \
          serves no group in {names}.",
-        first.topic
+        first_stall.topic
     );
     let advice = "If the partitions were added while the brokers were running, groups work until a \
                   restart. A restarted broker maps each group to a different partition, so the \
                   groups lose their offsets: save the offsets with kafka-consumer-groups.sh first. \
                   If all brokers have restarted since, search this broker's log for \"Failed to \
                   load\".";
-    (first.index >= configured).then(|| Finding::of(Check::SettingConflict, text, advice))
+    (first_stall.index >= configured).then(|| Finding::of(Check::SettingConflict, text, advice))
 }
 
+/// Reports the group coordinators that have not loaded their partitions.
 pub(super) fn coordinators(subject: &Subject<'_>) -> Vec<Finding> {
-    of_stalls(
+    findings_for_stalls(
         subject,
         |broker| &broker.coordinators,
-        |id, first, names| {
-            // The partitions are in their order, so all others are beyond the number, too.
-            if let Some(found) = grown_topic(subject, id, first, names) {
-                return found;
+        |id, first_stall, names| {
+            // The stalls are sorted by partition. If the first is beyond the broker's partition
+            // count, so are all others.
+            if let Some(finding) = grown_topic(subject, id, first_stall, names) {
+                return finding;
             }
+
             let text = format!("The group coordinator of broker {id} has not loaded {names}.");
             let advice = "The consumer groups of those partitions cannot join or commit. The \
                           broker's log says why: search for \"Failed to load\". If there is no \
@@ -138,6 +151,7 @@ pub(super) fn coordinators(subject: &Subject<'_>) -> Vec<Finding> {
     )
 }
 
+/// Reports the open transactions that block consumers for longer than the transaction timeout.
 pub(super) fn transactions(subject: &Subject<'_>) -> Vec<Finding> {
     // A coordinator that cannot write ends no transaction, not even one that it has committed.
     let coordinators_are_blocked = subject.counts.of_name(TRANSACTIONS).is_some_and(|counts| {
@@ -151,32 +165,33 @@ pub(super) fn transactions(subject: &Subject<'_>) -> Vec<Finding> {
          all transactions: see docs/guide/power-cut.md."
     };
 
-    let mut found = of_stalls(
+    let mut findings = findings_for_stalls(
         subject,
         |broker| &broker.transactions,
-        |_, first, names| {
+        |_, first_stall, names| {
             let text =
                 format!("An open transaction blocks consumers with read_committed in {names}.");
             let advice = format!(
                 "In {}-{}, the transaction has been stuck at offset {} for at least {}, longer \
                  than transaction.max.timeout.ms, and holds back up to {}. {next_step}",
-                first.topic,
-                first.index,
-                number(first.offset),
-                span(first.ms.unsigned_abs()),
-                count(first.blocked, "message")
+                first_stall.topic,
+                first_stall.index,
+                number(first_stall.offset),
+                span(first_stall.ms.unsigned_abs()),
+                count(first_stall.blocked, "message")
             );
             Finding::new(Check::TransactionHanging, Severity::Critical, text, advice)
         },
     );
 
-    // Below min ISR, no transaction can end.
+    // No transaction can end in a topic that is below its minimum ISR, so it does not count as
+    // hanging there.
     let rejects_writes = |name: &str| {
         subject
             .counts
             .of_name(name)
             .is_some_and(|counts| counts[Condition::UnderMinIsr as usize] > 0)
     };
-    found.retain(|hang| !hang.topics.iter().all(|name| rejects_writes(name)));
-    found
+    findings.retain(|finding| !finding.topics.iter().all(|name| rejects_writes(name)));
+    findings
 }

@@ -15,55 +15,71 @@ use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
 use crate::finding::{Finding, Severity};
 
+/// A volume that will be full within this time is Critical.
 const CRITICAL_MS: u64 = 15 * 60_000;
-/// A volume above the level is a problem if it is full within this time, or has less space.
-const PROBLEM_MS: u64 = 24 * 3_600_000;
-const FREE_MIN: i64 = 10 << 30;
+/// A volume above the warning level is Degraded if it will be full within this time.
+const DEGRADED_MS: u64 = 24 * 3_600_000;
+/// A volume above the warning level is also Degraded if it has fewer free bytes than this.
+const BROKER_FREE_BYTES_MIN: i64 = 10 << 30;
 
-/// A controller needs space only for the next segment and the next snapshot.
-const CONTROLLER_FREE_MIN: i64 = 2 << 30;
+/// A controller's volume is reported only with fewer free bytes than this. A controller needs space
+/// only for the next segment and the next snapshot.
+const CONTROLLER_FREE_BYTES_MIN: i64 = 2 << 30;
 
-const CONSEQUENCE: &str = "When a disk is full, its log directory goes offline, and a broker with \
-    no other one shuts down.";
-const FIND_FILES: &str = "Look for the other files on the volume, but do not delete any that Kafka \
-    has written: the broker itself removes deleted and reassigned replicas, by default after a \
-    minute.";
+const FULL_DISK_CONSEQUENCE: &str = "When a disk is full, its log directory goes offline, and a \
+    broker with no other one shuts down.";
+const OTHER_FILES_ADVICE: &str = "Look for the other files on the volume, but do not delete any \
+    that Kafka has written: the broker itself removes deleted and reassigned replicas, by default \
+    after a minute.";
 
+/// Reports the disks of the active brokers that are full or filling, the fullest first.
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    let level = subject.policy().disk_warn_percent();
-    let urgent = subject.facts.disks().filter(move |disk| {
-        disk.is_notable(level)
+    let warn_percent = subject.policy().disk_warn_percent();
+    let notable_disks = subject.facts.disks().filter(move |disk| {
+        disk.is_notable(warn_percent)
             && subject
                 .image()
                 .broker(NodeId(disk.broker))
                 .is_some_and(Broker::is_active)
     });
-    let mut urgent = Vec::from_iter(urgent);
-    urgent.sort_by_key(|disk| Reverse(disk.percent()));
-    urgent
+
+    let mut notable_disks = Vec::from_iter(notable_disks);
+    notable_disks.sort_by_key(|disk| Reverse(disk.percent()));
+    notable_disks
         .into_iter()
         .filter(|disk| !matches!(subject.scope, Scope::Broker(id) if id != disk.broker))
         .take(subject.listed_max())
-        .map(move |disk| finding(subject, disk, level))
+        .map(move |disk| finding(subject, disk, warn_percent))
 }
 
-fn finding(subject: &Subject<'_>, disk: &Disk, level: i64) -> Finding {
-    let full_ms = disk
-        .forecast_ms(level)
-        .filter(|_| disk.is_urgent(level))
-        .or_else(|| disk.full_ms(disk.rate));
-    let (check, severity) = match full_ms.unwrap_or(u64::MAX) {
-        _ if !disk.is_urgent(level) => (Check::DiskGrowing, Severity::Advice),
-        ms if ms < CRITICAL_MS => (Check::DiskFilling, Severity::Critical),
-        ms if ms < PROBLEM_MS || disk.free < FREE_MIN => (Check::DiskFilling, Severity::Degraded),
-        _ => (Check::DiskHigh, Severity::Advice),
+fn finding(subject: &Subject<'_>, disk: &Disk, warn_percent: i64) -> Finding {
+    // For an urgent disk, prefer the forecast, which ignores a short burst. Otherwise extrapolate
+    // the present rate.
+    let is_urgent = disk.is_urgent(warn_percent);
+    let forecast_ms = if is_urgent {
+        disk.forecast_ms(warn_percent)
+    } else {
+        None
     };
+    let full_in_ms = forecast_ms.or_else(|| disk.full_ms(disk.rate));
+
+    let is_full_within = |limit_ms| full_in_ms.is_some_and(|ms| ms < limit_ms);
+    let (check, severity) = if !is_urgent {
+        (Check::DiskGrowing, Severity::Advice)
+    } else if is_full_within(CRITICAL_MS) {
+        (Check::DiskFilling, Severity::Critical)
+    } else if is_full_within(DEGRADED_MS) || disk.free < BROKER_FREE_BYTES_MIN {
+        (Check::DiskFilling, Severity::Degraded)
+    } else {
+        (Check::DiskHigh, Severity::Advice)
+    };
+
     let condition = if check == Check::DiskGrowing {
         "If a recent burst goes on"
     } else {
         "At the present rate"
     };
-    let forecast = full_ms.map(|ms| format!(" {condition}, it will be full in {}.", span(ms)));
+    let forecast = full_in_ms.map(|ms| format!(" {condition}, it will be full in {}.", span(ms)));
     let text = format!(
         "The disk of broker {} with {} is {} % full: {} of {} are free.{}",
         disk.broker,
@@ -73,28 +89,37 @@ fn finding(subject: &Subject<'_>, disk: &Disk, level: i64) -> Finding {
         bytes(disk.total),
         forecast.unwrap_or_default()
     );
+
     let topics = relevant_topics(disk);
-    let mut advice = vec![CONSEQUENCE.to_owned()];
-    if disk.is_urgent(level) {
-        advice.extend(facts(disk, &topics));
+    let mut advice = vec![FULL_DISK_CONSEQUENCE.to_owned()];
+    if is_urgent {
+        advice.extend(describe_usage(disk, &topics));
     } else {
         advice.push(
             "The growth is not confirmed: it may stop, or retention may free the space.".to_owned(),
         );
     }
     advice.extend(remedies(subject.image(), disk, &topics));
-    // An alert names the first of these topics as the cause.
-    let causes = topics
-        .iter()
-        .filter(|_| disk.copies.is_empty() && !is_foreign(disk));
+
+    // An alert names the first of the finding's topics as the cause. So name none if a move between
+    // log directories or other files fill the disk.
+    let are_topics_the_cause = disk.copies.is_empty() && !is_filled_by_other_files(disk);
+    let causes = if are_topics_the_cause {
+        &topics[..]
+    } else {
+        &[]
+    };
     Finding {
         brokers: vec![disk.broker],
-        topics: causes.map(|topic| topic.name.as_str().into()).collect(),
+        topics: causes
+            .iter()
+            .map(|topic| topic.name.as_str().into())
+            .collect(),
         ..Finding::new(check, severity, text, advice.join(" "))
     }
 }
 
-/// `rate` if it is a tenth of the volume's growth, or else 0.
+/// Returns `rate` if it is more than a tenth of the volume's growth, and otherwise 0.
 fn relevant_rate(disk: &Disk, rate: i64) -> i64 {
     let growth = disk.rate.max(disk.lasting_rate);
     if growth > 0 && rate > growth / 10 {
@@ -104,11 +129,14 @@ fn relevant_rate(disk: &Disk, rate: i64) -> i64 {
     }
 }
 
+/// Whether data of this size and growth rate is worth naming: it takes more than 2 % of the used
+/// space, or has a relevant rate.
 fn is_relevant(disk: &Disk, size: i64, rate: i64) -> bool {
     size > disk.used() / 50 || relevant_rate(disk, rate) > 0
 }
 
-/// The fastest first, and then the largest.
+/// The topics that are worth naming as users of the disk: the fastest growing first, and then the
+/// largest.
 fn relevant_topics(disk: &Disk) -> Vec<&TopicSize> {
     let mut topics = Vec::from_iter(&disk.topics);
     topics.retain(|topic| is_relevant(disk, topic.bytes, topic.rate));
@@ -117,80 +145,100 @@ fn relevant_topics(disk: &Disk) -> Vec<&TopicSize> {
 }
 
 /// Whether most of the bytes or of the growth are outside the replicas.
-fn is_foreign(disk: &Disk) -> bool {
+fn is_filled_by_other_files(disk: &Disk) -> bool {
     disk.other_bytes > disk.used() / 2 || relevant_rate(disk, disk.other_rate) > disk.rate / 2
 }
 
-fn amount(size: i64, rate: i64) -> String {
+fn describe_size(size: i64, rate: i64) -> String {
     match rate {
         0 => bytes(size),
         _ => format!("{}, growing by {}/s", bytes(size), bytes(rate)),
     }
 }
 
-fn sizes<'a>(topics: impl IntoIterator<Item = &'a TopicSize>) -> String {
+fn describe_topic_sizes<'a>(topics: impl IntoIterator<Item = &'a TopicSize>) -> String {
     let topics = topics.into_iter();
-    list(topics.map(|topic| format!("{} ({})", topic.name, amount(topic.bytes, topic.rate))))
+    list(topics.map(|topic| {
+        format!(
+            "{} ({})",
+            topic.name,
+            describe_size(topic.bytes, topic.rate)
+        )
+    }))
 }
 
-/// What takes the space.
-fn facts(disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
-    let mut facts = Vec::new();
+/// Sentences that say what takes the space on the disk.
+fn describe_usage(disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
+    let mut sentences = Vec::new();
     if is_relevant(disk, disk.other_bytes, disk.other_rate) {
-        facts.push(format!(
+        sentences.push(format!(
             "Outside Kafka's replicas, other files or reserved space take {}.",
-            amount(disk.other_bytes, relevant_rate(disk, disk.other_rate))
+            describe_size(disk.other_bytes, relevant_rate(disk, disk.other_rate))
         ));
     }
+
     if !topics.is_empty() {
-        facts.push(format!(
+        sentences.push(format!(
             "The topics that use the space are {}.",
-            sizes(topics.iter().copied())
+            describe_topic_sizes(topics.iter().copied())
         ));
     } else if !disk.topics.is_empty() {
-        facts.push("No single topic fills the volume.".to_owned());
+        sentences.push("No single topic fills the volume.".to_owned());
     } else if disk.other_bytes == 0 {
-        facts.push("The sizes of its topics are unknown: check again in a minute.".to_owned());
+        sentences.push("The sizes of its topics are unknown: check again in a minute.".to_owned());
     }
+
     if !disk.copies.is_empty() {
-        facts.push(format!(
+        sentences.push(format!(
             "A move between the broker's log directories is still copying {} to this disk.",
-            sizes(&disk.copies)
+            describe_topic_sizes(&disk.copies)
         ));
     }
-    facts
+    sentences
 }
 
-/// None of them loses a message. The cheapest is first.
+/// Sentences that say how to get space, the cheapest way first. None of the ways loses a message.
 fn remedies(image: &Image, disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
-    let (broker, mut remedies) = (disk.broker, Vec::new());
+    let broker = disk.broker;
+    let mut remedies = Vec::new();
     if !disk.copies.is_empty() {
         remedies.push("Cancel that move, unless the remaining data fits.".to_owned());
     }
-    if is_foreign(disk) || disk.other_bytes > disk.used() / 5 {
-        remedies.push(FIND_FILES.to_owned());
+    if is_filled_by_other_files(disk) || disk.other_bytes > disk.used() / 5 {
+        remedies.push(OTHER_FILES_ADVICE.to_owned());
     }
-    let active = image.brokers().values().filter(|known| known.is_active());
-    let (active, mut can_move) = (active.count(), false);
+
+    let active_brokers = image
+        .brokers()
+        .values()
+        .filter(|registered| registered.is_active())
+        .count();
+    let mut can_reassign = false;
     for topic in topics
         .iter()
         .filter_map(|size| image.topic_by_name(&size.name))
     {
-        let (name, states) = (topic.name(), topic.partitions().map(|(_, state)| state));
-        let stays = |state: &Partition<'_>| {
+        let name = topic.name();
+        let states = topic.partitions().map(|(_, state)| state);
+        let stays_on_broker = |state: &Partition<'_>| {
             state.has_replica(broker) && !state.removing().contains(&broker)
         };
-        let own = Vec::from_iter(states.filter(stays));
-        if own.is_empty() {
+        let remaining = Vec::from_iter(states.filter(stays_on_broker));
+        if remaining.is_empty() {
             remedies.push(format!(
                 "Topic {name} is being reassigned to other brokers; its space is freed a minute \
                  after that ends."
             ));
-        } else if own.iter().any(|state| !state.isr().contains(&broker)) {
+        } else if remaining.iter().any(|state| !state.isr().contains(&broker)) {
             remedies.push(format!("The broker has not copied all of {name} yet."));
         }
-        can_move |= own.iter().any(|state| state.replicas().len() < active);
+
+        // A replica can be reassigned only if some active broker has none of that partition.
+        can_reassign |= remaining
+            .iter()
+            .any(|state| state.replicas().len() < active_brokers);
     }
+
     if !disk.spares.is_empty() && !disk.topics.is_empty() {
         let spares = disk.spares.iter();
         remedies.push(format!(
@@ -198,27 +246,27 @@ fn remedies(image: &Image, disk: &Disk, topics: &[&TopicSize]) -> Vec<String> {
             list(spares.map(|spare| format!("{} can take {}", spare.path, bytes(spare.bytes))))
         ));
     }
-    remedies.push(match can_move {
-        true => format!(
+    remedies.push(if can_reassign {
+        format!(
             "Enlarge the volume, or reassign a topic to other brokers with `kraftd plan --drain \
              {broker} --topic NAME`."
-        ),
-        false => "Enlarge the volume.".to_owned(),
+        )
+    } else {
+        "Enlarge the volume.".to_owned()
     });
     remedies.push("See docs/guide/alerts.md#kraftdiskfilling.".to_owned());
     remedies
 }
 
+/// Reports the kraftd controllers whose volume is nearly full.
 pub(super) fn of_controllers(subject: &Subject<'_>) -> Vec<Finding> {
-    let level = subject.policy().disk_warn_percent();
-    Vec::from_iter(subject.facts.controllers().own_views().filter_map(|own| {
-        let (id, Volume { total, free }) = (own.key.id, own.report.volume?);
-        let percent = Disk {
-            total,
-            free,
-            ..Disk::default()
-        }
-        .percent();
+    let warn_percent = subject.policy().disk_warn_percent();
+    Vec::from_iter(subject.facts.controllers().own_views().filter_map(|status| {
+        let id = status.key.id;
+        let Volume { total, free } = status.report.volume?;
+        let disk = Disk { total, free, ..Disk::default() };
+        let percent = disk.percent();
+
         let text = format!(
             "The disk of controller {id} is {percent} % full: {} of {} are free.",
             bytes(free),
@@ -226,7 +274,7 @@ pub(super) fn of_controllers(subject: &Subject<'_>) -> Vec<Finding> {
         );
         let advice = "A controller stops if it cannot write. Enlarge the volume of its metadata \
                       log, or move other files away. Delete nothing in __cluster_metadata-0.";
-        (percent >= level && free < CONTROLLER_FREE_MIN).then(|| Finding {
+        (percent >= warn_percent && free < CONTROLLER_FREE_BYTES_MIN).then(|| Finding {
             controller: Some(id.0),
             ..Finding::new(Check::ControllerDisk, Severity::Degraded, text, advice)
         })

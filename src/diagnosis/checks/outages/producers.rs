@@ -6,10 +6,12 @@ use crate::checks::table::Check;
 use crate::facts::subject::Subject;
 use crate::finding::{Finding, Severity};
 
+/// Reports a lasting rate of new producer ids that reaches the configured limit.
 pub(crate) fn flood(subject: &Subject<'_>) -> Option<Finding> {
     let limit = subject.policy().producers_warn_rate();
     let mut rates = subject.timeline.producers.rates(subject.as_of);
     let rate = rates.find(|rate| rate.is_lasting && rate.per_second >= limit)?;
+
     let text = format!(
         "About {} new producers have started each second for {}, at {} {}.",
         number(rate.per_second),

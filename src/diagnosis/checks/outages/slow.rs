@@ -1,4 +1,4 @@
-//! A broker that stays in sync, and so delays each write with acks=all.
+//! A slow follower that stays in the ISR, and so delays each write with acks=all.
 
 use kraftd_core::records::readings::Slowness;
 use kraftd_core::types::format::list;
@@ -13,12 +13,13 @@ use crate::remedies::Action;
 use crate::stop::Cost;
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    let all = subject.facts.replications();
-    all.filter_map(|known| finding(subject, known.slowness.as_ref()?))
+    let replications = subject.facts.replications();
+    replications.filter_map(|replication| finding(subject, replication.slowness.as_ref()?))
 }
 
-fn finding(subject: &Subject<'_>, slow: &Slowness) -> Option<Finding> {
-    let id = slow.broker;
+/// Reports a slow follower, unless it is inactive or has the finding of a sick broker.
+fn finding(subject: &Subject<'_>, slowness: &Slowness) -> Option<Finding> {
+    let id = slowness.broker;
     let broker = subject
         .image()
         .broker(NodeId(id))
@@ -26,15 +27,17 @@ fn finding(subject: &Subject<'_>, slow: &Slowness) -> Option<Finding> {
     if subject.quorum().has_note(broker.id, NoteKind::Sick) {
         return None;
     }
+
     let evidence = format!(
         "The broker was over {LATE_MS} ms behind the leaders ({}) in {} % of the samples; their \
          other followers were that late in {} %.",
-        list(&slow.leaders),
-        slow.late_percent,
-        slow.others_percent
+        list(&slowness.leaders),
+        slowness.late_percent,
+        slowness.others_percent
     );
-    let mut finding = match broker.rack.as_deref().filter(|_| slow.is_distant) {
-        Some(rack) => {
+
+    let mut finding = match broker.rack.as_deref() {
+        Some(rack) if slowness.is_distant => {
             let text = format!(
                 "Writes with acks=all wait for broker {id}, whose rack {} seems distant.",
                 quote(rack)
@@ -45,12 +48,12 @@ fn finding(subject: &Subject<'_>, slow: &Slowness) -> Option<Finding> {
                 &format!("{evidence} If the rack is not far away, check its network."),
             )
         }
-        None => {
-            let (cure, action) = cure(subject, id);
+        _ => {
+            let (next_step, action) = next_step(subject, id);
             let text = format!("Broker {id} is slow, and writes with acks=all wait for it.");
             let advice = format!(
-                "{evidence} {cure} Check its disk, its CPU and its network. Do not demote it: as a \
-                 follower of more partitions, it would delay more writes."
+                "{evidence} {next_step} Check its disk, its CPU and its network. Do not demote it: \
+                 as a follower of more partitions, it would delay more writes."
             );
             Finding {
                 remedies: vec![action.into()],
@@ -59,31 +62,34 @@ fn finding(subject: &Subject<'_>, slow: &Slowness) -> Option<Finding> {
         }
     };
     finding.brokers = vec![id];
+
+    // If the scope is a topic, the finding is kept only if it names that topic.
     if let Scope::Topic(name) = subject.scope {
         let mut partitions = subject.image().topic_by_name(name)?.partitions();
-        finding.topics.extend(
-            partitions
-                .any(|(_, state)| state.isr().contains(&id))
-                .then(|| name.into()),
-        );
+        if partitions.any(|(_, state)| state.isr().contains(&id)) {
+            finding.topics.push(name.into());
+        }
     }
     Some(finding)
 }
 
-fn cure(subject: &Subject<'_>, id: i32) -> (String, Action) {
-    let is_copying = [false, true].into_iter().any(|is_move| {
-        let progress = subject.facts.progress(subject.image(), id, is_move);
+/// Suggests to stop the slow broker, unless it is only busy catching up or a stop would harm
+/// partitions.
+fn next_step(subject: &Subject<'_>, id: i32) -> (String, Action) {
+    let is_copying = [false, true].into_iter().any(|is_reassignment| {
+        let progress = subject.facts.progress(subject.image(), id, is_reassignment);
         progress.is_some_and(|progress| progress.copied > 0)
     });
-    let check = format!("`kraftd can-stop --node {id}`");
+
+    let can_stop = format!("`kraftd can-stop --node {id}`");
     if is_copying {
         let text = "The broker is also catching up on other replicas, which can cause the delay.";
         (text.to_owned(), Action::Inspect(id))
     } else if Cost::of(subject, id).harms_others {
-        let text = format!("Stopping it would affect the partitions that {check} lists.");
+        let text = format!("Stopping it would affect the partitions that {can_stop} lists.");
         (text, Action::Inspect(id))
     } else {
-        let text = format!("If the delay hurts, stop broker {id} once {check} allows it.");
+        let text = format!("If the delay hurts, stop broker {id} once {can_stop} allows it.");
         (text, Action::StopBroker(id))
     }
 }

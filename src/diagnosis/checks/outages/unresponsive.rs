@@ -20,7 +20,7 @@ pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     })
 }
 
-/// Whether the broker has a finding that says more.
+/// Whether the broker is inactive or sick, and so has another finding that says more.
 fn is_explained(subject: &Subject<'_>, id: i32) -> bool {
     let registration = subject.image().broker(NodeId(id));
     let is_active = registration.is_some_and(|broker| broker.is_active());

@@ -7,7 +7,7 @@ use kraftd_core::types::format::{count, list};
 use kraftd_core::types::{Offset, majority};
 
 use super::voters::{
-    DELAY_MS_MAX, finding, is_silent_for_all, other_directory, recovering, symptom, wrong_process,
+    DELAY_MS_MAX, is_silent_for_all, other_directory, recovering, symptom, wrong_process,
 };
 use crate::checks::histories::{self, Side};
 use crate::facts::members::{Controller, Quorum};
@@ -15,73 +15,84 @@ use crate::facts::since::Since;
 use crate::facts::voter::VoterFacts;
 use crate::{Check, Finding, health};
 
+/// Reports conflicting metadata logs for which a voter waits for the operator's choice.
 pub(super) fn two_histories(quorum: &Quorum<'_>) -> Option<Finding> {
-    let views = || quorum.views.iter().filter_map(|(_, it)| it.own.as_ref());
-    let frozen = views()
-        .find(|view| view.conflict.is_some_and(HistoryConflict::awaits_choice))?
-        .key
-        .id;
-    let split = views().filter_map(|it| it.conflict).max()?;
-    let epoch = quorum.leader().and_then(VoterFacts::epoch);
-    let found = if epoch >= Some(split.epoch.least_jump().0) {
-        let what = format!(
-            "Node {frozen} is still waiting for a choice between conflicting metadata logs."
+    let statuses = || {
+        quorum
+            .views
+            .iter()
+            .filter_map(|(_, view)| view.own.as_ref())
+    };
+    let awaiting_choice =
+        statuses().find(|status| status.conflict.is_some_and(HistoryConflict::awaits_choice))?;
+    let halted_id = awaiting_choice.key.id;
+    let conflict = statuses().filter_map(|status| status.conflict).max()?;
+
+    // If the leader's epoch has jumped past that of the conflict, the other voters have already
+    // gone on.
+    let leader_epoch = quorum.leader().and_then(VoterFacts::epoch);
+    let conflict_finding = if leader_epoch >= Some(conflict.epoch.least_jump().0) {
+        let text = format!(
+            "Node {halted_id} is still waiting for a choice between conflicting metadata logs."
         );
         let advice = "The quorum has continued without it. Restart it with the --keep-history of \
                       the other voters, or stop it and move its __cluster_metadata-0 away. The \
                       metadata that only this node has is then lost.";
-        finding(Check::TwoHistories, what, advice)
+        Finding::of(Check::TwoHistories, text, advice)
     } else {
-        histories::finding(split, |id| {
-            let own = views().find(|it| it.key.id == id)?;
+        histories::finding(conflict, |id| {
+            let status = statuses().find(|status| status.key.id == id)?;
             Some(Side {
-                log_end: Offset(own.log_end),
-                topics: own.topics,
+                log_end: Offset(status.log_end),
+                topics: status.topics,
             })
         })
     };
+
     Some(Finding {
-        controller: Some(frozen.0),
-        ..found
+        controller: Some(halted_id.0),
+        ..conflict_finding
     })
 }
 
-/// For a command, which has only the answers.
+/// Reports that no controller responded as leader. This is for a command, which has only the
+/// controllers' responses.
 pub(super) fn missing_leader(quorum: &Quorum<'_>) -> Option<Finding> {
-    let newest = quorum.newest().filter(|it| it.replication.is_none())?;
+    let newest = quorum.newest().filter(|view| view.replication.is_none())?;
     if newest.denied.contains(&"DESCRIBE") {
-        let what = "The controllers deny DescribeQuorum.".to_owned();
+        let text = "The controllers deny DescribeQuorum.".to_owned();
         let advice = "Use --command-config with a principal that has DESCRIBE on the cluster.";
-        return Some(finding(Check::Denied, what, advice));
+        return Some(Finding::of(Check::Denied, text, advice));
     }
+
     if quorum.is_outside {
         return cut_off(quorum, newest).or_else(|| Some(leader_from_outside(quorum, newest)));
     }
     Some(no_leader(quorum))
 }
 
-/// No voter of a new cluster has been elected yet.
+/// The finding for a new cluster that has not elected its first leader yet.
 pub(super) fn first_election(quorum: &Quorum<'_>) -> Finding {
-    let voters = quorum.voters.len();
-    let what = match voters {
+    let voter_count = quorum.voters.len();
+    let text = match voter_count {
         0 => {
             "This controller has just started with an empty log, and knows no voter yet.".to_owned()
         }
         _ => format!(
             "No leader responds yet. The controllers that respond have just started with empty \
              logs; an election needs {} of {}.",
-            majority(voters),
-            count(voters, "voter")
+            majority(voter_count),
+            count(voter_count, "voter")
         ),
     };
     let advice = "In a new cluster, start the other voters. In an existing cluster, start them \
                   with their original metadata directories; do not format them.";
-    finding(Check::NoLeader, what, advice)
+    Finding::of(Check::NoLeader, text, advice)
 }
 
-/// This node expects a leader within seconds.
+/// The finding for a running node that has no leader, but expects one within seconds.
 pub(super) fn handover(status: &Status) -> Finding {
-    let what = if status.is_stopping {
+    let text = if status.is_stopping {
         "This node is stopping, and has no leader any more."
     } else if status.last_progress.is_none() {
         "This node is starting, and has not found the leader yet."
@@ -92,102 +103,123 @@ pub(super) fn handover(status: &Status) -> Finding {
                   other voter now.";
     Finding {
         since: Some(Since::exactly(status.leader_since)),
-        ..finding(Check::NoLeader, what.to_owned(), advice)
+        ..Finding::of(Check::NoLeader, text.to_owned(), advice)
     }
 }
 
+/// The finding for a quorum without a leader. Its advice names what keeps the voters from electing
+/// one.
 pub(super) fn no_leader(quorum: &Quorum<'_>) -> Finding {
-    let members = quorum.members.iter();
-    let responding =
-        members.filter(|it| it.voter.is_some() && (it.view.is_some() || it.error.is_none()));
-    let recovering = responding.clone().filter_map(recovering).count();
-    let has_stopped = |member: &&Controller<'_>| {
-        let split = member.view.and_then(|view| view.own.as_ref()?.conflict);
-        split.is_some_and(|split| split.kept.is_none())
-    };
-    let stopped = responding.clone().filter(has_stopped).count();
-    let is_replaced = |it: &&Controller<'_>| other_directory(quorum, it).is_some();
-    let replaced = responding.clone().filter(is_replaced).count();
-    let (responding, voters) = (responding.count(), quorum.voters.len());
-    let needed = majority(voters);
-    let what = match voters {
+    let voters = quorum
+        .members
+        .iter()
+        .filter(|member| member.voter.is_some());
+    let responding_voters = voters
+        .clone()
+        .filter(|member| member.view.is_some() || member.error.is_none());
+    let responding = responding_voters.clone().count();
+    let voter_count = quorum.voters.len();
+    let needed = majority(voter_count);
+    let text = match voter_count {
         0 => "No leader responds, and no controller reports the voter set.".to_owned(),
         _ => format!(
-            "No leader responds. Responding voters: {responding} of {voters}; an election needs \
-             {needed}."
+            "No leader responds. Responding voters: {responding} of {voter_count}; an election \
+             needs {needed}."
         ),
     };
-    let wrong = quorum
-        .members
-        .iter()
-        .filter_map(|member| member.voter.and_then(|_| wrong_process(quorum, member)))
+
+    // Count the voters that respond, but cannot take part in a normal election.
+    let is_halted = |member: &&Controller<'_>| {
+        let conflict = member.view.and_then(|view| view.own.as_ref()?.conflict);
+        conflict.is_some_and(|conflict| conflict.kept.is_none())
+    };
+    let has_other_directory = |member: &&Controller<'_>| other_directory(quorum, member).is_some();
+    let in_recovery = responding_voters.clone().filter_map(recovering).count();
+    let halted = responding_voters.clone().filter(is_halted).count();
+    let with_other_directory = responding_voters.filter(has_other_directory).count();
+
+    // Count the missing voters by what their address has shown.
+    let with_wrong_process = voters
+        .clone()
+        .filter_map(|member| wrong_process(quorum, member))
         .count();
-    let closed = quorum
-        .members
-        .iter()
-        .filter(|member| member.voter.is_some() && symptom(member) == Some(PortSymptom::Refuses))
+    let with_closed_port = voters
+        .filter(|member| symptom(member) == Some(PortSymptom::Refuses))
         .count();
 
     let lacks_majority = responding < needed;
-    let advice = if lacks_majority && wrong > 0 && responding + wrong >= needed {
+    let advice = if lacks_majority
+        && with_wrong_process > 0
+        && responding + with_wrong_process >= needed
+    {
         "Enough processes are running, but not as voters of this cluster: see the other findings."
-    } else if lacks_majority && responding + closed == voters {
+    } else if lacks_majority && responding + with_closed_port == voter_count {
         "Start the missing voters with their original metadata directories; do not format them. If \
          the disks of a majority are lost, see `kraftd help recover`."
     } else if lacks_majority {
         "Bring the missing voters back with their original metadata directories; do not format \
          them. If the disks of a majority are lost, see `kraftd help recover`."
-    } else if responding - replaced < needed {
+    } else if responding - with_other_directory < needed {
         "Too few voters are running with their original metadata directories. Restart the others \
          with their original directories, or use `kraftd recover` with the directory of an intact \
          voter."
-    } else if responding - stopped < needed {
+    } else if responding - halted < needed {
         "A voter with a conflicting metadata log does not vote. Start any missing voter, and keep \
          all logs."
-    } else if responding - recovering < needed {
+    } else if responding - in_recovery < needed {
         "Too few voters have an intact log to elect a leader by themselves. Start any missing \
          voter, or follow the advice in the log of a voter that is recovering from a data loss."
     } else {
         "An election may be under way. If this lasts, the logs of the voters say why."
     };
-    finding(Check::NoLeader, what, advice)
+    Finding::of(Check::NoLeader, text, advice)
 }
 
-/// The controllers miss too many voters for an election, wherever this command runs.
+/// Reports that the controllers themselves cannot reach enough voters for an election. That holds
+/// wherever this command runs.
 fn cut_off(quorum: &Quorum<'_>, newest: &VoterFacts) -> Option<Finding> {
     let members = quorum.members.iter();
     let silent = members.filter(|member| is_silent_for_all(quorum, member.id));
-    let places = silent.filter_map(|member| {
+    let silent_voters = silent.filter_map(|member| {
         let address = member.voter.and(member.address.as_ref())?;
         Some(format!("voter {} at {address}", member.id))
     });
-    let (places, voters) = (Vec::from_iter(places), quorum.voters.len());
-    if newest.leader().is_some() || places.is_empty() || voters >= places.len() + majority(voters) {
+    let silent_voters = Vec::from_iter(silent_voters);
+
+    let can_elect = quorum.voters.len() >= silent_voters.len() + majority(quorum.voters.len());
+    if newest.leader().is_some() || silent_voters.is_empty() || can_elect {
         return None;
     }
-    let what = format!(
+
+    let text = format!(
         "The controllers that respond have no leader, and cannot reach {}.",
-        list(places)
+        list(silent_voters)
     );
     let advice = "Start any missing voter with its original metadata directory. If the voter is \
                   running, check that it listens at that address, then check the network and the \
                   credentials.";
-    Some(finding(Check::NoLeader, what, advice))
+    Some(Finding::of(Check::NoLeader, text, advice))
 }
 
-/// The leader did not respond, so only the view of another node can tell whether there is one.
+/// The finding for a command behind a port-forward that has not reached the leader. Only the view
+/// of another controller can tell whether there is one.
 fn leader_from_outside(quorum: &Quorum<'_>, newest: &VoterFacts) -> Finding {
     let advice = "Run this command where the advertised addresses work, or add a port-forward to \
                   each controller to --bootstrap-controller.";
+
     let leader = quorum
         .members
         .iter()
-        .find(|it| Some(it.id) == newest.leader());
-    let failure = leader.and_then(|it| Some((it.address.as_ref()?, it.error.as_ref()?)));
-    let (check, what) = match (newest.leader(), failure) {
-        (Some(id), Some((at, error))) => (
+        .find(|member| Some(member.id) == newest.leader());
+    let failure =
+        leader.and_then(|member| Some((member.address.as_ref()?, member.error.as_ref()?)));
+
+    let (check, text) = match (newest.leader(), failure) {
+        (Some(id), Some((address, error))) => (
             Check::OutOfReach,
-            format!("Node {id} is reported as the leader, but cannot be reached at {at}: {error}."),
+            format!(
+                "Node {id} is reported as the leader, but cannot be reached at {address}: {error}."
+            ),
         ),
         (None, _) if newest.hint.is_some() => (
             Check::NoLeader,
@@ -198,18 +230,26 @@ fn leader_from_outside(quorum: &Quorum<'_>, newest: &VoterFacts) -> Finding {
             "The leader cannot be reached from here.".to_owned(),
         ),
     };
-    finding(check, what, advice)
+    Finding::of(check, text, advice)
 }
 
-/// The leader's write is overdue, and the other voters that fetch are no majority.
+/// Reports that the quorum cannot commit: the leader's disk write is overdue, and the other voters
+/// that fetch are not a majority.
 pub(super) fn waits_for_leaders_disk(quorum: &Quorum<'_>) -> Option<Finding> {
-    let own = quorum.leader()?.own.as_ref()?;
-    let ms = own.disk_overdue_ms?;
-    let others = quorum.members.iter().filter(|it| it.id != own.key.id);
-    let fetches = others.filter_map(|it| it.voter.and(it.progress)?.fetch_age_ms);
-    let fetching = fetches.filter(|ms| *ms < DELAY_MS_MAX).count();
-    let disk = health::slow_disk(format_args!("node {}", own.key.id), ms);
-    let what = format!("The quorum cannot commit without its leader. {disk}");
+    let leader_status = quorum.leader()?.own.as_ref()?;
+    let overdue_ms = leader_status.disk_overdue_ms?;
+
+    let others = quorum
+        .members
+        .iter()
+        .filter(|member| member.id != leader_status.key.id);
+    let fetch_ages = others.filter_map(|member| member.voter.and(member.progress)?.fetch_age_ms);
+    let fetching_count = fetch_ages.filter(|age_ms| *age_ms < DELAY_MS_MAX).count();
+
+    let disk_sentence =
+        health::slow_disk(format_args!("node {}", leader_status.key.id), overdue_ms);
+    let text = format!("The quorum cannot commit without its leader. {disk_sentence}");
     let advice = "Check that disk, and start any missing voter.";
-    (fetching < majority(quorum.voters.len())).then(|| finding(Check::CommitsStalled, what, advice))
+    (fetching_count < majority(quorum.voters.len()))
+        .then(|| Finding::of(Check::CommitsStalled, text, advice))
 }

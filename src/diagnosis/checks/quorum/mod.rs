@@ -1,6 +1,7 @@
-//! The rules for the quorum. They compare the answers of the controllers, whether a command has
-//! just collected those, or a running node keeps them current.
+//! The rules for the quorum. They compare the responses of the controllers, which a command has
+//! just collected or a running node keeps up to date.
 
+mod addresses;
 mod leader;
 mod voters;
 
@@ -17,44 +18,56 @@ use crate::finding::{Finding, Severity};
 use crate::health;
 use crate::remedies::Action;
 
-/// The findings of `kraftd quorum`. `own` is the status of the node that has the answers.
-pub fn contradictions(quorum: &Quorum<'_>, own: Option<&Status>) -> Vec<Finding> {
-    let split = leader::two_histories(quorum).filter(|_| quorum.java_voters().is_empty());
-    // The usual advice for a quorum without a leader would mislead.
-    if split.is_some() && quorum.leader().is_none() {
-        let members = quorum.members.iter().filter(|_| !quorum.is_outside);
-        let missing = members.filter_map(|member| voters::unreachable(quorum, member));
-        let mut all = Vec::from_iter(split.into_iter().chain(missing));
-        voters::warn_of_fatal_faults(quorum, own, &mut all);
-        return all;
+/// The findings of `kraftd quorum`. `local_status` is the status of the running node that has
+/// collected the responses; a command has none.
+pub fn contradictions(quorum: &Quorum<'_>, local_status: Option<&Status>) -> Vec<Finding> {
+    // Java controllers do not halt for conflicting logs. With a Java voter, the conflict is
+    // reported for each halted voter instead.
+    let log_conflict = if quorum.java_voters().is_empty() {
+        leader::two_histories(quorum)
+    } else {
+        None
+    };
+
+    // The conflict explains the missing leader, and the usual advice for that would mislead.
+    if log_conflict.is_some() && quorum.leader().is_none() {
+        let mut findings = Vec::from_iter(log_conflict);
+        if !quorum.is_outside {
+            let members = quorum.members.iter();
+            findings.extend(members.filter_map(|member| voters::unreachable(quorum, member)));
+        }
+        voters::warn_of_fatal_faults(quorum, local_status, &mut findings);
+        return findings;
     }
 
-    let phase = QuorumPhase::of(quorum, own);
-    let no_leader = match (phase, own) {
+    let phase = QuorumPhase::of(quorum, local_status);
+    let no_leader = match (phase, local_status) {
         (QuorumPhase::Forming, _) => Some(leader::first_election(quorum)),
         (QuorumPhase::HandingOver, Some(status)) => Some(leader::handover(status)),
         (QuorumPhase::Leaderless, Some(status)) => Some(lost_leader(quorum, status)),
         (_, Some(_)) => None,
         (_, None) => leader::missing_leader(quorum),
     };
-    let mut all = Vec::from_iter(no_leader.or_else(|| leader::waits_for_leaders_disk(quorum)));
-    all.extend(split);
-    all.extend(
+
+    let mut findings = Vec::from_iter(no_leader.or_else(|| leader::waits_for_leaders_disk(quorum)));
+    findings.extend(log_conflict);
+    findings.extend(
         quorum
             .members
             .iter()
             .flat_map(|member| voters::of_member(quorum, member)),
     );
-    all.extend(voters::other_addresses(quorum));
+    findings.extend(addresses::other_addresses(quorum));
 
     // A voter of a new cluster has no log that its start could harm.
     if phase != QuorumPhase::Forming {
-        voters::warn_of_fatal_faults(quorum, own, &mut all);
+        voters::warn_of_fatal_faults(quorum, local_status, &mut findings);
     }
-    all
+    findings
 }
 
-/// A node knows since when it has had no leader.
+/// The finding for a running node without a leader. Unlike a command, it knows since when it has
+/// had none.
 fn lost_leader(quorum: &Quorum<'_>, status: &Status) -> Finding {
     Finding {
         text: node::no_leader(status, status.at),
@@ -63,92 +76,115 @@ fn lost_leader(quorum: &Quorum<'_>, status: &Status) -> Finding {
     }
 }
 
-fn own_status(facts: &ClusterFacts) -> Option<&Status> {
+fn local_status_in(facts: &ClusterFacts) -> Option<&Status> {
     facts.node.as_ref().map(|node| &*node.status)
 }
 
 /// Whether no leader can serve the metadata log.
 pub fn lacks_leader(facts: &ClusterFacts) -> bool {
     let quorum = facts.controllers();
-    let is_unanswered = quorum.views.is_empty() && !facts.answers.is_empty();
-    is_unanswered || is_leaderless(&quorum, &contradictions(&quorum, own_status(facts)))
+    let no_controller_responds = quorum.views.is_empty() && !facts.answers.is_empty();
+    no_controller_responds
+        || is_leaderless(&quorum, &contradictions(&quorum, local_status_in(facts)))
 }
 
-fn is_leaderless(quorum: &Quorum<'_>, found: &[Finding]) -> bool {
-    let mut checks = found.iter().map(|finding| finding.check);
+fn is_leaderless(quorum: &Quorum<'_>, findings: &[Finding]) -> bool {
+    let mut checks = findings.iter().map(|finding| finding.check);
     quorum.leader().is_none()
         && checks.any(|check| matches!(check, Check::NoLeader | Check::TwoHistories))
 }
 
-/// A stop must not rely on a voter that has a finding, although that voter may fetch.
+/// Marks each voter that has a finding as doubted. A stop must not rely on such a voter, even if it
+/// fetches.
 pub fn doubt_voters(facts: &mut ClusterFacts) {
-    let mut found = contradictions(&facts.controllers(), own_status(facts));
-    found.retain(|finding| finding.check != Check::SharedId);
+    let mut findings = contradictions(&facts.controllers(), local_status_in(facts));
+    findings.retain(|finding| finding.check != Check::SharedId);
+
     for voter in &mut facts.quorum.voters {
-        voter.is_doubted = found
+        voter.is_doubted = findings
             .iter()
             .any(|finding| finding.controller == Some(voter.key.id.0));
     }
 }
 
-/// The contradictions with their severities, and what the kraftd controllers report themselves.
+/// The findings of [`contradictions`] with their final severities, and those that the kraftd
+/// controllers report themselves.
 pub fn findings(facts: &ClusterFacts, now: Timestamp) -> Vec<Finding> {
-    let (quorum, own) = (facts.controllers(), own_status(facts));
-    let mut all = contradictions(&quorum, own);
-    let is_hidden = |found: &Finding| matches!(found.check, Check::OutOfReach | Check::Denied);
-    let is_unknown = own.is_none() && (quorum.views.is_empty() || all.iter().any(is_hidden));
-    let is_outage =
-        is_leaderless(&quorum, &all) && !QuorumPhase::of(&quorum, own).is_in_transition();
-    for found in all.iter_mut().filter(|found| found.is_problem()) {
-        if is_unknown {
-            found.severity = Severity::Unknown;
-        } else if is_outage || found.check == Check::CommitsStalled {
-            found.severity = Severity::Critical;
-        }
+    let quorum = facts.controllers();
+    let local_status = local_status_in(facts);
+
+    let mut findings = contradictions(&quorum, local_status);
+    adjust_severities(&mut findings, &quorum, local_status);
+    if let Some(status) = local_status {
+        add_details(&mut findings, &quorum, status);
     }
-    if let Some(status) = own {
-        add_details(&mut all, &quorum, status);
-    }
-    all.extend(facts.quorum.notes.iter().filter_map(node::of_note));
+
+    findings.extend(facts.quorum.notes.iter().filter_map(node::of_note));
+
+    // Several nodes can report that the commits have stalled, but one such finding is enough.
+    let of_local_node = facts
+        .node
+        .iter()
+        .flat_map(|local_node| node::findings(local_node, now));
     let reported = quorum.own_views().flat_map(|view| {
         view.report
             .findings
             .iter()
-            .map(|found| node::of_reported(view.key.id, found))
+            .map(|finding| node::of_reported(view.key.id, finding))
     });
-    let of_nodes = facts.node.iter().flat_map(|own| node::findings(own, now));
-    for found in of_nodes.chain(reported) {
-        let is_stalled = |known: &Finding| known.check == Check::CommitsStalled;
-        if !(is_stalled(&found) && all.iter().any(is_stalled)) {
-            all.push(found);
+    let is_stall = |finding: &Finding| finding.check == Check::CommitsStalled;
+    for finding in of_local_node.chain(reported) {
+        let is_duplicate = is_stall(&finding) && findings.iter().any(is_stall);
+        if !is_duplicate {
+            findings.push(finding);
         }
     }
-    let refused = quorum
-        .own_views()
-        .flat_map(|view| view.report.refusals.clone());
-    all.extend(refusals::findings(
-        &Vec::from_iter(refused),
-        &facts.quorum,
-        now,
-    ));
-    all
+
+    let refused = Vec::from_iter(
+        quorum
+            .own_views()
+            .flat_map(|view| view.report.refusals.clone()),
+    );
+    findings.extend(refusals::findings(&refused, &facts.quorum, now));
+    findings
 }
 
-/// A node knows since when a voter is missing. Its page cannot show the table of `kraftd quorum`.
-fn add_details(all: &mut [Finding], quorum: &Quorum<'_>, status: &Status) {
-    let mut has_command = quorum.views.is_empty();
-    for found in all {
-        let voter = status
-            .voters
-            .iter()
-            .find(|voter| Some(voter.id.0) == found.controller);
-        if let Some(fault) = voter.and_then(|voter| health::fault(status, voter)) {
-            found.since = Some(Since::exactly(fault.since));
-            if found.remedies.is_empty() && !std::mem::replace(&mut has_command, true) {
-                found
-                    .remedies
-                    .push(Action::CompareControllers(voters::tool_address(quorum)).into());
-            }
+/// Makes all problems Unknown if a command cannot see the quorum, and Critical if it is down.
+fn adjust_severities(findings: &mut [Finding], quorum: &Quorum<'_>, local_status: Option<&Status>) {
+    let hides_quorum =
+        |finding: &Finding| matches!(finding.check, Check::OutOfReach | Check::Denied);
+    let is_unknown =
+        local_status.is_none() && (quorum.views.is_empty() || findings.iter().any(hides_quorum));
+    let is_outage = is_leaderless(quorum, findings)
+        && !QuorumPhase::of(quorum, local_status).is_in_transition();
+
+    for problem in findings.iter_mut().filter(|finding| finding.is_problem()) {
+        if is_unknown {
+            problem.severity = Severity::Unknown;
+        } else if is_outage || problem.check == Check::CommitsStalled {
+            problem.severity = Severity::Critical;
+        }
+    }
+}
+
+/// Adds what only a running node knows: since when a voter is missing. The node's status page
+/// cannot show the table of `kraftd quorum`, so the first such finding without a remedy gets that
+/// command.
+fn add_details(findings: &mut [Finding], quorum: &Quorum<'_>, status: &Status) {
+    // The command needs the address of a controller that has responded.
+    let mut needs_command = !quorum.views.is_empty();
+    for finding in findings {
+        let mut known_voters = status.voters.iter();
+        let voter = known_voters.find(|voter| Some(voter.id.0) == finding.controller);
+        let Some(fault) = voter.and_then(|voter| health::fault(status, voter)) else {
+            continue;
+        };
+
+        finding.since = Some(Since::exactly(fault.since));
+        if needs_command && finding.remedies.is_empty() {
+            needs_command = false;
+            let command = Action::CompareControllers(voters::tool_address(quorum));
+            finding.remedies.push(command.into());
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What is wrong with single controllers, each with its remedy.
+//! The findings about individual controllers, each with its remedy.
 
 use kraftd_common::reason::{CallStep, PortSymptom};
 use kraftd_core::node::Status;
@@ -9,34 +9,31 @@ use kraftd_core::types::ids::base64url;
 use kraftd_core::types::{NodeId, ReplicaKey, counted};
 
 use crate::checks::agreement;
-use crate::checks::histories::{self};
+use crate::checks::histories;
 use crate::facts::members::{Controller, Quorum};
 use crate::facts::phase::NodePhase;
-use crate::facts::voter::{Answer, VoterFacts, Way};
+use crate::facts::voter::VoterFacts;
 use crate::remedies::Action;
-use crate::{Check, Finding, Severity, health};
+use crate::{Check, Finding, health};
 
-/// A running replica fetches at least every 500 ms.
-const FETCH_MS_MAX: u64 = 1_500;
-/// Shorter lags and outages occur in a healthy quorum under load.
+/// A replica counts as running if its last fetch is at most this old. A running replica fetches at
+/// least every 500 ms.
+const FETCH_AGE_MS_MAX: u64 = 1_500;
+/// A lag or a silence is reported from this duration on. Shorter ones occur in a healthy quorum
+/// under load.
 pub(super) const DELAY_MS_MAX: u64 = 5_000;
-/// UnregisterController needs metadata.version 4.4-IV2.
-const UNREGISTER_SINCE: i16 = 33;
+/// The level of metadata.version 4.4-IV2, which UnregisterController needs.
+const UNREGISTER_MIN_LEVEL: i16 = 33;
 
-/// The quorum has no voter to spare while one lags.
+/// The warning for a voter that lags, starts or stops: the quorum may have no other voter to spare.
 const KEEP_OTHER_VOTERS: &str = "Stop no other voter now.";
 
-const AFTER_FATAL_FAULT: &str = "If its log ends with the Java controller's \"fatal fault\", \
-    starting it can drop committed metadata: first read docs/recovery.md#java-voters.";
+/// The warning against the start of a Java controller that may have exited with a fatal fault.
+pub(super) const FATAL_FAULT_WARNING: &str = "If its log ends with the Java controller's \
+    \"fatal fault\", starting it can drop committed metadata: first read \
+    docs/recovery.md#java-voters.";
 
-pub(super) fn finding(check: Check, text: String, advice: &str) -> Finding {
-    let severity = match check.is_advice() {
-        true => Severity::Advice,
-        false => Severity::Degraded,
-    };
-    Finding::new(check, severity, text, advice)
-}
-
+/// Returns all findings about one controller.
 pub(super) fn of_member(
     quorum: &Quorum<'_>,
     member: &Controller<'_>,
@@ -48,11 +45,17 @@ pub(super) fn of_member(
         .or_else(|| recovering(member))
         .or_else(|| progress(quorum, member))
         .or_else(|| not_voting(quorum, member));
-    let contact = match quorum.is_outside || (quorum.is_watched() && member.voter.is_none()) {
-        true => wrong_address(quorum, member).or_else(|| reported_silent(quorum, member)),
-        false => unreachable(quorum, member).or_else(|| wrong_registration(quorum, member)),
+
+    // A failed query proves nothing from behind a port-forward, and a running node queries only the
+    // voters. In both cases, rely on what the controllers report of this member.
+    let cannot_query = quorum.is_outside || (quorum.is_watched() && member.voter.is_none());
+    let contact = if cannot_query {
+        wrong_address(quorum, member).or_else(|| reported_silent(quorum, member))
+    } else {
+        unreachable(quorum, member).or_else(|| wrong_registration(quorum, member))
     };
-    let found = [
+
+    let findings = [
         contact,
         replication,
         stale_voters(quorum, member),
@@ -61,67 +64,76 @@ pub(super) fn of_member(
         shared_id(quorum, member),
     ];
     let id = member.id.0;
-    found.into_iter().flatten().map(move |found| Finding {
-        controller: found.controller.or(Some(id)),
-        ..found
+    findings.into_iter().flatten().map(move |finding| Finding {
+        controller: finding.controller.or(Some(id)),
+        ..finding
     })
 }
 
-/// Whether a controller follows the leader. What the leader and the other voters know of a starting
-/// one may be about its earlier process, so it only shows that the start has not ended.
+/// Reports a controller that does not follow the leader. What the leader and the other voters know
+/// of a starting controller may be about its earlier process, so it only shows that the start has
+/// not ended.
 fn progress(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
-    let behind = other_leader(quorum, member).or_else(|| lag(quorum, member));
+    let behind_finding = other_leader(quorum, member).or_else(|| lag(quorum, member));
 
-    let what = match member.phase {
-        NodePhase::Starting if behind.is_some() || is_missed(quorum, member) => {
+    let state = match member.phase {
+        NodePhase::Starting
+            if behind_finding.is_some() || is_silent_for_a_voter(quorum, member) =>
+        {
             "has just started or reconnected, and has not fully joined the quorum yet"
         }
         NodePhase::Stopping => "is stopping",
-        _ => return behind,
+        _ => return behind_finding,
     };
+
     let noun = member.voter.map_or("Controller", |_| "Voter");
     let advice = format!("{KEEP_OTHER_VOTERS} This takes a few seconds.");
     Some(Finding {
         warning: Some(KEEP_OTHER_VOTERS),
-        ..finding(
+        ..Finding::of(
             Check::NotReady,
-            format!("{noun} {} {what}.", member.id),
+            format!("{noun} {} {state}.", member.id),
             &advice,
         )
     })
 }
 
-/// Whether another voter has not reconnected to a running one yet.
-fn is_missed(quorum: &Quorum<'_>, member: &Controller<'_>) -> bool {
+/// Whether the member is running, but another voter has not reconnected to it yet.
+fn is_silent_for_a_voter(quorum: &Quorum<'_>, member: &Controller<'_>) -> bool {
     let mut entries = quorum.views.iter().flat_map(|(_, view)| &view.voters);
-    runs(quorum, member) && entries.any(|entry| entry.key.id == member.id && is_silent(entry))
+    is_running(quorum, member) && entries.any(|entry| entry.key.id == member.id && is_silent(entry))
 }
 
-/// Whether the controller that reports this entry has long waited for that voter.
+/// Whether the controller that reports this entry has had no response from that voter for
+/// [`DELAY_MS_MAX`] or longer.
 fn is_silent(entry: &VoterView) -> bool {
     entry.silent_ms.map(i64::unsigned_abs) >= Some(DELAY_MS_MAX)
 }
 
-fn other_history(member: &Controller<'_>, has_java: bool) -> Option<Finding> {
-    let own = member.view?.own.as_ref()?;
-    histories::stopped_voter(own.conflict?, member.id, own.topics, has_java)
+/// Reports a voter that has halted because its metadata log conflicts with the leader's.
+fn other_history(member: &Controller<'_>, has_java_voter: bool) -> Option<Finding> {
+    let status = member.view?.own.as_ref()?;
+    histories::stopped_voter(status.conflict?, member.id, status.topics, has_java_voter)
 }
 
-/// The address for Kafka's tools: the leader's, if there is one.
+/// The controller address to use in commands for Kafka's tools: the leader's, if there is one.
 pub(super) fn tool_address(quorum: &Quorum<'_>) -> String {
     let first = quorum.views.first();
-    first.map(|it| it.0.to_string()).unwrap_or_default()
+    first
+        .map(|(address, _)| address.to_string())
+        .unwrap_or_default()
 }
 
-/// Whether a member runs. If it cannot be asked, its fetches at the leader show that, too.
-fn runs(quorum: &Quorum<'_>, member: &Controller<'_>) -> bool {
-    let fetch_ms = member.progress.and_then(|it| it.fetch_age_ms);
+/// Whether a member is running. If it cannot be queried, its recent fetches at the leader show that
+/// too.
+fn is_running(quorum: &Quorum<'_>, member: &Controller<'_>) -> bool {
+    let fetch_age_ms = member.progress.and_then(|progress| progress.fetch_age_ms);
     member.view.is_some()
         || ((quorum.is_outside || member.error.is_none())
-            && fetch_ms.is_some_and(|ms| ms <= FETCH_MS_MAX))
+            && fetch_age_ms.is_some_and(|ms| ms <= FETCH_AGE_MS_MAX))
 }
 
-/// Whether each other controller that responds reports a lasting silence of this member.
+/// Whether every other controller that responds reports a lasting silence of this member.
 pub(super) fn is_silent_for_all(quorum: &Quorum<'_>, id: NodeId) -> bool {
     let others = quorum.views.iter().filter(|(_, view)| view.id != Some(id));
     let entries = others.flat_map(|(_, view)| &view.voters);
@@ -131,56 +143,66 @@ pub(super) fn is_silent_for_all(quorum: &Quorum<'_>, id: NodeId) -> bool {
     silences.min().flatten() >= Some(DELAY_MS_MAX)
 }
 
-/// A voter responds at a given address. A port-forward does not explain why the other controllers
-/// miss it at its recorded one.
+/// Reports a voter that responds at an address that the user has given, but not at its recorded
+/// one. A port-forward does not explain that if the other controllers cannot reach it there either.
 fn wrong_address(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
-    let (id, voter) = (member.id, member.voter?);
+    let id = member.id;
+    let voter = member.voter?;
     if !quorum.is_outside || !is_silent_for_all(quorum, id) {
         return None;
     }
-    let (given, _) = quorum.views.iter().find(|(_, view)| view.id == Some(id))?;
-    let (recorded, error) = (member.address.as_ref()?, member.error.as_ref()?);
-    let what = format!(
-        "Voter {id} responds at {given}, but not at its recorded address {recorded}: {error}. The \
-         other controllers cannot reach it either."
+
+    let (given_address, _) = quorum.views.iter().find(|(_, view)| view.id == Some(id))?;
+    let recorded_address = member.address.as_ref()?;
+    let error = member.error.as_ref()?;
+    let text = format!(
+        "Voter {id} responds at {given_address}, but not at its recorded address \
+         {recorded_address}: {error}. The other controllers cannot reach it either."
     );
-    let correction = match (voter.key.directory.is_nil(), quorum.leader()) {
-        (true, _) => "correct controller.quorum.voters on all nodes",
-        (false, Some(_)) => "correct its advertised.listeners and restart it",
-        (false, None) => "see docs/guide/emergencies.md#all-addresses-changed",
+
+    // Only the voters of a static quorum have no directory id.
+    let correction = if voter.key.directory.is_nil() {
+        "correct controller.quorum.voters on all nodes"
+    } else if quorum.leader().is_some() {
+        "correct its advertised.listeners and restart it"
+    } else {
+        "see docs/guide/emergencies.md#all-addresses-changed"
     };
     let advice = format!(
         "Make it listen at the recorded address, or fix the network, its host name or the \
          credentials. If that address is wrong, {correction}."
     );
-    Some(finding(Check::UnreachableEndpoint, what, &advice))
+    Some(Finding::of(Check::UnreachableEndpoint, text, &advice))
 }
 
-/// What the controllers report of a member that cannot be queried from outside.
+/// Reports a member that this process cannot query, if the controllers have no contact with it.
 fn reported_silent(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
-    let is_known = quorum.leader().is_some() || member.silent_ms >= Some(DELAY_MS_MAX);
-    if !is_known || runs(quorum, member) {
+    let has_evidence = quorum.leader().is_some() || member.silent_ms >= Some(DELAY_MS_MAX);
+    if !has_evidence || is_running(quorum, member) {
         return None;
     }
+
     let id = member.id;
     if member.voter.is_none() {
-        let what = format!("Controller {id} is registered, but is not a voter and does not fetch.");
-        return Some(ghost(quorum, id, what));
+        let text = format!("Controller {id} is registered, but is not a voter and does not fetch.");
+        return Some(ghost(quorum, id, text));
     }
-    let what = match member.silent_ms.map(span) {
-        Some(span) => format!("A controller has had no contact with voter {id} for {span}."),
+
+    let text = match member.silent_ms.map(span) {
+        Some(silence) => format!("A controller has had no contact with voter {id} for {silence}."),
         None => format!("Voter {id} has not fetched from this leader."),
     };
-    Some(finding(Check::Unreachable, what, next_step(None)))
+    Some(Finding::of(Check::Unreachable, text, advice_for_port(None)))
 }
 
-/// What the query of this member has shown of its port.
+/// What the failed query of this member has shown of its port.
 pub(super) fn symptom(member: &Controller<'_>) -> Option<PortSymptom> {
     member.answer?.failure()?.symptom
 }
 
-/// Only a port that refuses connections shows that a start is needed.
-const fn next_step(symptom: Option<PortSymptom>) -> &'static str {
+/// The advice for an unreachable controller. Only a port that refuses connections shows that a
+/// start is needed.
+const fn advice_for_port(symptom: Option<PortSymptom>) -> &'static str {
     match symptom {
         Some(PortSymptom::Refuses) => "Nothing listens on its port: start it.",
         Some(PortSymptom::Silent) => {
@@ -197,10 +219,10 @@ const fn next_step(symptom: Option<PortSymptom>) -> &'static str {
     }
 }
 
-/// Adds the warning for a start to the finding of each missing voter that may run Java.
+/// Adds [`FATAL_FAULT_WARNING`] to the finding of each missing voter that may be a Java controller.
 pub(super) fn warn_of_fatal_faults(
     quorum: &Quorum<'_>,
-    own: Option<&Status>,
+    local_status: Option<&Status>,
     findings: &mut [Finding],
 ) {
     for finding in findings {
@@ -209,20 +231,22 @@ pub(super) fn warn_of_fatal_faults(
             continue;
         };
 
-        let may_have_ended = finding.check == Check::Unreachable
+        let may_have_exited = finding.check == Check::Unreachable
             && !quorum.is_outside
             && member.error.is_some()
             && wrong_process(quorum, member).is_none()
             && symptom(member) != Some(PortSymptom::Silent);
-        if may_have_ended && may_run_java(quorum, own, member.id) {
-            finding.advice += &format!(" {AFTER_FATAL_FAULT}");
-            finding.warning = Some(AFTER_FATAL_FAULT);
+        if may_have_exited && may_run_java(quorum, local_status, member.id) {
+            finding.advice += &format!(" {FATAL_FAULT_WARNING}");
+            finding.warning = Some(FATAL_FAULT_WARNING);
         }
     }
 }
 
-fn may_run_java(quorum: &Quorum<'_>, own: Option<&Status>, id: NodeId) -> bool {
-    let seen_as_kraftd = own.and_then(|status| status.is_kraftd.get(&id).copied());
+/// Whether the voter may be a Java controller. An unknown voter counts as kraftd only in a quorum
+/// that has a leader and no known Java voter.
+fn may_run_java(quorum: &Quorum<'_>, local_status: Option<&Status>, id: NodeId) -> bool {
+    let seen_as_kraftd = local_status.and_then(|status| status.is_kraftd.get(&id).copied());
     match seen_as_kraftd {
         Some(is_kraftd) => !is_kraftd,
         None if quorum.is_known_as_kraftd(id) => false,
@@ -230,51 +254,65 @@ fn may_run_java(quorum: &Quorum<'_>, own: Option<&Status>, id: NodeId) -> bool {
     }
 }
 
+/// Reports a member that did not respond to this process at its address.
 pub(super) fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
-    let (id, error) = (member.id, member.error.as_ref()?);
-    let at = member.address.as_ref().map(|it| format!(" at {it}"));
-    let failure = format!("does not respond{}: {error}", at.unwrap_or_default());
-    let fetch_ms = member.progress.and_then(|it| it.fetch_age_ms);
-    if member.view.is_some() || fetch_ms.is_some_and(|ms| ms <= FETCH_MS_MAX) {
-        let what = format!("Node {id} was running a moment ago, but {failure}.");
+    let id = member.id;
+    let error = member.error.as_ref()?;
+    let at_address = member
+        .address
+        .as_ref()
+        .map(|address| format!(" at {address}"));
+    let failure = format!(
+        "does not respond{}: {error}",
+        at_address.unwrap_or_default()
+    );
+
+    // A node that responds elsewhere or still fetches has just stopped, or has a wrong address.
+    let fetch_age_ms = member.progress.and_then(|progress| progress.fetch_age_ms);
+    if member.view.is_some() || fetch_age_ms.is_some_and(|ms| ms <= FETCH_AGE_MS_MAX) {
+        let text = format!("Node {id} was running a moment ago, but {failure}.");
         let advice = "If it has stopped, start it. If it is running and the other controllers \
                       cannot connect either, correct its advertised.listeners (or \
                       controller.quorum.voters) and restart it.";
-        // Its fetches can be those of a broker.
-        let former = match member.voter.is_none() && member.view.is_none() {
-            true => {
-                " If it is a former combined node and now only a broker, delete its registration \
-                 as a controller: see docs/guide/combined-nodes.md#move-without-downtime."
-            }
-            false => "",
+        // The fetches of a node that is not a voter can be those of a broker.
+        let combined_node_advice = if member.voter.is_none() && member.view.is_none() {
+            " If it is a former combined node and now only a broker, delete its registration as a \
+             controller: see docs/guide/combined-nodes.md#move-without-downtime."
+        } else {
+            ""
         };
-        let advice = format!("{advice}{former}");
-        return Some(finding(Check::UnreachableEndpoint, what, &advice));
+        let advice = format!("{advice}{combined_node_advice}");
+        return Some(Finding::of(Check::UnreachableEndpoint, text, &advice));
     }
+
     if member.voter.is_none() && !quorum.voters.is_empty() {
-        let what = format!("Controller {id} is registered, but is not a voter and {failure}.");
-        return Some(ghost(quorum, id, what));
+        let text = format!("Controller {id} is registered, but is not a voter and {failure}.");
+        return Some(ghost(quorum, id, text));
     }
+
     let noun = member.voter.map_or("Controller", |_| "Voter");
     let silence = match member.silent_ms {
         Some(ms) => format!(" No contact for {}.", span(ms)),
         None => String::new(),
     };
-    let what = format!("{noun} {id} {failure}.{silence}");
+    let text = format!("{noun} {id} {failure}.{silence}");
     if let Some(advice) = wrong_process(quorum, member) {
-        return Some(finding(Check::Unreachable, what, advice));
+        return Some(Finding::of(Check::Unreachable, text, advice));
     }
 
     Some(Finding {
         controller: Some(id.0),
-        ..finding(Check::Unreachable, what, next_step(symptom(member)))
+        ..Finding::of(Check::Unreachable, text, advice_for_port(symptom(member)))
     })
 }
 
-/// The advice if a process runs at the address of an unreachable member, so that a start is
-/// useless.
+/// The advice for an unreachable member if some process does listen at its address, so that
+/// starting the member would not help.
 pub(super) fn wrong_process(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<&'static str> {
-    let answer = member.answer.filter(|_| member.error.is_some())?;
+    let (Some(answer), Some(_)) = (member.answer, &member.error) else {
+        return None;
+    };
+
     Some(match &answer.view {
         Ok(view) if quorum.other_cluster(view).is_some() => {
             "Correct the address, or check the cluster id with which that node was formatted."
@@ -294,50 +332,61 @@ pub(super) fn wrong_process(quorum: &Quorum<'_>, member: &Controller<'_>) -> Opt
     })
 }
 
-/// A voter responds at its address in the voter set, but advertises another one.
+/// Reports a voter that responds at its address in the voter set, but not at the address that it
+/// advertises.
 fn wrong_registration(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let address = quorum.leader()?.registered.get(&member.id)?;
-    let answer = quorum.answers.iter().find(|it| it.address == *address)?;
-    let (id, error) = (member.id, &answer.failure()?.error);
-    let what =
+    let answer = quorum
+        .answers
+        .iter()
+        .find(|answer| answer.address == *address)?;
+    let error = &answer.failure()?.error;
+
+    let id = member.id;
+    let text =
         format!("Node {id} is running, but not at its advertised address {address}: {error}.");
     let advice = "Other nodes use that address when this node is the active controller. Correct \
                   its advertised.listeners and restart it.";
-    Some(finding(Check::UnreachableEndpoint, what, advice))
+    Some(Finding::of(Check::UnreachableEndpoint, text, advice))
 }
 
-fn ghost(quorum: &Quorum<'_>, id: NodeId, what: String) -> Finding {
+/// Builds the finding for a stopped controller that is registered, but is not a voter.
+fn ghost(quorum: &Quorum<'_>, id: NodeId, text: String) -> Finding {
     let advice = "Its registration blocks upgrades to feature levels that this controller does not \
                   support. The registration cannot be removed below metadata.version 4.4-IV2. \
                   Before an upgrade, start a controller of the new release with this node.id once.";
-    let mut found = finding(Check::GhostRegistration, what, advice);
-    if quorum.newest().map(|it| it.level(METADATA_VERSION)) >= Some(UNREGISTER_SINCE) {
-        found.advice =
+    let mut finding = Finding::of(Check::GhostRegistration, text, advice);
+
+    if quorum.newest().map(|view| view.level(METADATA_VERSION)) >= Some(UNREGISTER_MIN_LEVEL) {
+        finding.advice =
             "Its registration can block upgrades. If the controller was retired, unregister it:"
                 .into();
         let removal = Action::UnregisterController(tool_address(quorum), id);
         match quorum.leader() {
-            Some(_) => found.remedies.push(removal.into()),
+            Some(_) => finding.remedies.push(removal.into()),
             // The voters that a follower knows can be outdated.
-            None => found.advice = "Run this command again once the quorum has a leader.".into(),
+            None => finding.advice = "Run this command again once the quorum has a leader.".into(),
         }
     }
+
     if quorum.is_dynamic() != Some(true) {
-        let first = "If it should be a voter, correct the leader's controller.quorum.voters.";
-        found.advice = format!("{first} {}", found.advice);
+        let voter_advice =
+            "If it should be a voter, correct the leader's controller.quorum.voters.";
+        finding.advice = format!("{voter_advice} {}", finding.advice);
     }
-    found
+    finding
 }
 
-/// A controller that has responded, and that the leader does not list as a voter. Its fetches alone
-/// would not do: they can be those of a former combined node that is now a broker.
+/// Reports a controller that has responded, and that the leader does not list as a voter. Its
+/// fetches alone would not be enough evidence: they can be those of a former combined node that is
+/// now a broker.
 fn not_voting(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     if member.voter.is_some() || member.view.is_none() || quorum.leader().is_none() {
         return None;
     }
 
     let id = member.id;
-    let what = format!(
+    let text = format!(
         "Controller {id} runs as an observer: it does not vote, so the quorum still has {}.",
         counted(quorum.voters.len(), "voter")
     );
@@ -348,102 +397,130 @@ fn not_voting(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
         "A static quorum has only the voters of controller.quorum.voters: see \
          docs/guide/voters.md#grow-a-static-quorum. If it should not vote, stop it."
     };
-    Some(finding(Check::ControllerNotVoting, what, advice))
+    Some(Finding::of(Check::ControllerNotVoting, text, advice))
 }
 
-/// A voter that has just restarted with another directory is one process.
+/// Reports a second process that fetches with the node id of this voter.
 fn shared_id(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
-    let (voter, own) = (
-        member.voter?.key,
-        member.view.and_then(|view| view.own.as_ref()),
-    );
+    let voter = member.voter?.key;
+
+    // A voter that has just restarted with another directory appears twice at the leader, but is
+    // one process.
+    let status = member.view.and_then(|view| view.own.as_ref());
+    if status.is_some_and(|status| !voter.names(status.key)) {
+        return None;
+    }
     agreement::shared_id(&member.progress?, &quorum.observers)
-        .filter(|_| own.is_none_or(|own| voter.names(own.key)))
 }
 
+/// Reports a node that has the id of a voter but another directory id, and so does not vote.
 pub(super) fn other_directory(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
-    let voter = member
-        .voter
-        .filter(|_| shared_id(quorum, member).is_none())?
-        .key;
-    let own = member.view.and_then(|it| Some(it.own.as_ref()?.key));
-    // The leader lists a replaced directory among the observers for five more minutes.
-    let voter_ms = member.progress.and_then(|it| it.fetch_age_ms);
-    let observers = quorum.observers.iter();
-    let newer = observers
-        .filter(|other| own.is_none() && (voter_ms.is_none() || other.fetch_age_ms < voter_ms));
-    let mut keys = own.into_iter().chain(newer.map(|it| it.key));
-    let other = keys.find(|key| key.id == voter.id && !voter.names(*key))?;
-    let what = format!(
+    let voter = member.voter?.key;
+    if shared_id(quorum, member).is_some() {
+        return None;
+    }
+
+    // A kraftd node reports its own directory id. For any other node, search the leader's
+    // observers. The leader lists a replaced directory there for five more minutes, so only an
+    // observer that has fetched after the voter counts.
+    let reported_key = member.view.and_then(|view| Some(view.own.as_ref()?.key));
+    let voter_fetch_age_ms = member.progress.and_then(|progress| progress.fetch_age_ms);
+    let newer_observers = quorum.observers.iter().filter(|observer| {
+        reported_key.is_none()
+            && (voter_fetch_age_ms.is_none() || observer.fetch_age_ms < voter_fetch_age_ms)
+    });
+    let mut keys = reported_key
+        .into_iter()
+        .chain(newer_observers.map(|observer| observer.key));
+    let running_key = keys.find(|key| key.id == voter.id && !voter.names(*key))?;
+
+    let text = format!(
         "Node {} runs with directory id {}, but the voter has directory id {}: it does not vote.",
         voter.id,
-        base64url(other.directory),
+        base64url(running_key.directory),
         base64url(voter.directory)
     );
+
     // A node with a quorum of its own never catches up, so the leader would refuse to add it.
-    if member
+    let is_its_only_voter = member
         .view
-        .is_some_and(|view| matches!(&view.voters[..], [only] if only.key == other))
-    {
+        .is_some_and(|view| matches!(&view.voters[..], [only] if only.key == running_key));
+    if is_its_only_voter {
         let advice = "Start it with the voter's original directory. If that is lost, follow the \
             advice for `stale-voter-set`.";
-        return Some(finding(Check::OtherDirectory, what, advice));
+        return Some(Finding::of(Check::OtherDirectory, text, advice));
     }
-    // Only a leader shows the present voters, and that the others are a majority.
+
+    // Only a leader shows the current voter set, and that the other voters are a majority.
     if quorum.leader().is_none() {
         let advice = "Start it with the voter's original directory. Only a quorum with a leader \
             can replace a voter.";
-        return Some(finding(Check::OtherDirectory, what, advice));
+        return Some(Finding::of(Check::OtherDirectory, text, advice));
     }
+
     let advice = "Start it with the voter's original directory. If that is lost, replace the voter \
                   while the quorum has a leader:";
     Some(Finding {
         remedies: vec![Action::ReplaceVoter(tool_address(quorum), voter).into()],
-        ..finding(Check::OtherDirectory, what, advice)
+        ..Finding::of(Check::OtherDirectory, text, advice)
     })
 }
 
 fn slow_disk(member: &Controller<'_>) -> Option<Finding> {
-    let ms = member.view?.own.as_ref()?.disk_overdue_ms?;
-    let what = health::slow_disk(format_args!("node {}", member.id), ms);
-    Some(finding(Check::SlowDisk, what, health::CHECK_DISK))
+    let overdue_ms = member.view?.own.as_ref()?.disk_overdue_ms?;
+    let text = health::slow_disk(format_args!("node {}", member.id), overdue_ms);
+    Some(Finding::of(Check::SlowDisk, text, health::CHECK_DISK))
 }
 
 pub(super) fn recovering(member: &Controller<'_>) -> Option<Finding> {
-    let own = member.view?.own.as_ref()?;
-    let what = format!(
+    let status = member.view?.own.as_ref()?;
+    let text = format!(
         "Node {} is recovering: its metadata directory is new, restored or damaged, or the quorum \
          has moved.",
         member.id
     );
     let advice = "Keep all other voters running. Its log shows what it is waiting for.";
-    own.is_recovering
-        .then(|| finding(Check::Recovering, what, advice))
+    status
+        .is_recovering
+        .then(|| Finding::of(Check::Recovering, text, advice))
 }
 
+/// Reports a controller that disagrees with the quorum's leader about the leader or the epoch.
 fn other_leader(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
-    let opinion = |view: &VoterFacts| {
+    let leader_and_epoch = |view: &VoterFacts| {
         Some(match (view.leader(), view.epoch()?) {
             (Some(leader), epoch) => format!("leader {leader} in epoch {epoch}"),
             (None, epoch) => format!("no leader in epoch {epoch}"),
         })
     };
-    let (own, right) = (opinion(member.view?)?, opinion(quorum.leader()?)?);
-    let what = format!("Node {} has {own}, but the quorum has {right}.", member.id);
+    let of_member = leader_and_epoch(member.view?)?;
+    let of_quorum = leader_and_epoch(quorum.leader()?)?;
+
+    let text = format!(
+        "Node {} has {of_member}, but the quorum has {of_quorum}.",
+        member.id
+    );
     let advice = "This is normal during an election. If it lasts, check the network between both \
                   nodes, that both list the same voters, and that only one node was formatted with \
                   --standalone.";
-    (own != right).then(|| finding(Check::OtherLeader, what, advice))
+    (of_member != of_quorum).then(|| Finding::of(Check::OtherLeader, text, advice))
 }
 
+/// Reports a running voter that is behind the leader.
 fn lag(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
-    let progress = member.voter.and(member.progress);
-    let progress = progress.filter(|_| runs(quorum, member))?;
-    // The leader's figures can be those of the process before a quick restart.
-    let own = member.view.and_then(|view| view.own.as_ref());
-    let is_new = own.is_some_and(|own| own.high_watermark < 0 && !own.is_recovering)
+    let progress = member.voter.and(member.progress)?;
+    if !is_running(quorum, member) {
+        return None;
+    }
+
+    // The leader's figures can be those of the process before a quick restart. A kraftd follower
+    // without a high watermark has not fetched since its start, whatever the leader says.
+    let status = member.view.and_then(|view| view.own.as_ref());
+    let has_not_fetched = status
+        .is_some_and(|status| status.high_watermark < 0 && !status.is_recovering)
         && quorum.leader().and_then(VoterFacts::leader) != Some(member.id);
-    let lag = progress.lag.filter(|_| !is_new);
+    let lag = if has_not_fetched { None } else { progress.lag };
+
     let state = match (lag, progress.caught_up_age_ms) {
         (None, _) => "has not fetched records from this leader".to_owned(),
         (Some(lag @ 1..), None) => {
@@ -458,73 +535,93 @@ fn lag(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
         }
         _ => return None,
     };
+
     let advice = format!(
         "{KEEP_OTHER_VOTERS} If the lag does not shrink, check the log of this node, its disk, and \
          its connection to the leader."
     );
-    let what = format!("Voter {} {state}.", member.id);
+    let text = format!("Voter {} {state}.", member.id);
     Some(Finding {
         warning: Some(KEEP_OTHER_VOTERS),
-        ..finding(Check::Lag, what, &advice)
+        ..Finding::of(Check::Lag, text, &advice)
     })
 }
 
+/// Reports a controller whose voter set differs from the quorum's.
 fn stale_voters(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
-    let own = &member.view?.voters;
+    let member_voters = &member.view?.voters;
     let is_same = |a: ReplicaKey, b: ReplicaKey| a.names(b) || b.names(a);
-    let is_known = |voter: &VoterView| quorum.voters.iter().any(|it| is_same(it.key, voter.key));
-    if own.is_empty() || (own.len() == quorum.voters.len() && own.iter().all(is_known)) {
+    let is_in_quorum = |voter: &VoterView| {
+        quorum
+            .voters
+            .iter()
+            .any(|known| is_same(known.key, voter.key))
+    };
+    let agrees =
+        member_voters.len() == quorum.voters.len() && member_voters.iter().all(is_in_quorum);
+    if member_voters.is_empty() || agrees {
         return None;
     }
-    let list = |voters: &[VoterView]| {
-        let each = voters.iter().map(|it| match it.key.directory.is_nil() {
-            true => it.key.id.to_string(),
-            false => format!("{} ({})", it.key.id, base64url(it.key.directory)),
-        });
-        each.collect::<Vec<_>>().join(", ")
-    };
-    let (id, theirs) = (member.id, list(quorum.voters));
-    let what = format!(
-        "Node {id} has the voters {}, but the quorum has {theirs}.",
-        list(own)
+
+    let id = member.id;
+    let quorum_voters = list_voters(quorum.voters);
+    let text = format!(
+        "Node {id} has the voters {}, but the quorum has {quorum_voters}.",
+        list_voters(member_voters)
     );
-    let advice = match own.iter().all(|it| it.key.directory.is_nil()) {
-        true => {
-            "Set the same controller.quorum.voters, with all voters, on all nodes. Restart the \
-             changed ones, and run this command again: a node that has been leader on its own has \
-             a conflicting metadata log."
-        }
-        // A node that lags can still know the first voter as the only one.
-        false if matches!(&own[..], [only] if only.key.id == id) => {
-            "The node gets the voter set from the leader: list the current voters in its \
-             controller.quorum.bootstrap.servers. If it was formatted as a quorum of its own, \
-             compare the logs with `kraftd diff DIR DIR`. If this node has the topics of the \
-             brokers, stop the other controllers instead. Otherwise discard its metadata: move its \
-             directory away, and format it with --no-initial-controllers."
-        }
-        false => {
-            "The node gets the voter set from the leader: list the current voters in its \
-             controller.quorum.bootstrap.servers. If the leader was formatted with --standalone by \
-             mistake, stop the leader instead. `kraftd diff DIR DIR` shows which log has the \
-             topics."
-        }
+
+    let has_static_voters = member_voters
+        .iter()
+        .all(|voter| voter.key.directory.is_nil());
+    // Compare the id too: a node that lags can still know the first voter as the only voter.
+    let is_its_only_voter = matches!(&member_voters[..], [only] if only.key.id == id);
+    let advice = if has_static_voters {
+        "Set the same controller.quorum.voters, with all voters, on all nodes. Restart the changed \
+         ones, and run this command again: a node that has been leader on its own has a \
+         conflicting metadata log."
+    } else if is_its_only_voter {
+        "The node gets the voter set from the leader: list the current voters in its \
+         controller.quorum.bootstrap.servers. If it was formatted as a quorum of its own, compare \
+         the logs with `kraftd diff DIR DIR`. If this node has the topics of the brokers, stop the \
+         other controllers instead. Otherwise discard its metadata: move its directory away, and \
+         format it with --no-initial-controllers."
+    } else {
+        "The node gets the voter set from the leader: list the current voters in its \
+         controller.quorum.bootstrap.servers. If the leader was formatted with --standalone by \
+         mistake, stop the leader instead. `kraftd diff DIR DIR` shows which log has the topics."
     };
-    Some(finding(Check::StaleVoterSet, what, advice))
+    Some(Finding::of(Check::StaleVoterSet, text, advice))
 }
 
-/// Names each voter that differs from more nodes than it agrees with.
+/// Formats the ids of the voters, each with its directory id if it has one.
+fn list_voters(voters: &[VoterView]) -> String {
+    let names = voters.iter().map(|voter| {
+        if voter.key.directory.is_nil() {
+            voter.key.id.to_string()
+        } else {
+            format!("{} ({})", voter.key.id, base64url(voter.key.directory))
+        }
+    });
+    names.collect::<Vec<_>>().join(", ")
+}
+
+/// Reports a voter whose topics differ from those of more controllers than they agree with.
 fn other_metadata(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
-    let own = member.voter.and(member.view)?.own.as_ref()?.report.topics?;
+    let digest = member.voter.and(member.view)?.own.as_ref()?.report.topics?;
     let others = quorum.own_views().filter(|view| view.key.id != member.id);
     let others = others.filter_map(|view| Some((view.key.id, view.report.topics?)));
+
     let differing = Vec::from_iter(
         others
             .clone()
-            .filter(|(_, other)| own.contradicts(*other))
+            .filter(|(_, other_digest)| digest.contradicts(*other_digest))
             .map(|(id, _)| id),
     );
-    let agreeing = others.filter(|(_, other)| own.sum == other.sum).count();
-    let what = format!(
+    let agreeing_count = others
+        .filter(|(_, other_digest)| digest.sum == other_digest.sum)
+        .count();
+
+    let text = format!(
         "Voter {} and node {} have different topics at the same metadata offset.",
         member.id,
         differing.first()?
@@ -532,96 +629,44 @@ fn other_metadata(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Findin
     let advice = "A failover can change the topics of the cluster. Do not restart any broker or \
                   wipe any directory: the majority may have the wrong metadata. `kraftd diff DIR \
                   DIR` compares the metadata of two voters, or that of a voter and a broker.";
-    (differing.len() > agreeing).then(|| finding(Check::OtherMetadata, what, advice))
+    (differing.len() > agreeing_count).then(|| Finding::of(Check::OtherMetadata, text, advice))
 }
 
-/// Two voters run, but one does not reach the other. That would show only at the next election.
+/// Reports a running voter that gets no response from another running voter. Otherwise that would
+/// show only at the next election.
 fn broken_link(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
-    let runs = |id| {
+    let is_running_peer = |id| {
         let mut members = quorum.members.iter();
-        // A wrong address has a finding of its own.
+        // A voter with a wrong address gets the finding `unreachable-endpoint` instead.
         members.any(|other| {
             other.id == id
                 && other.phase != NodePhase::Starting
-                && runs(quorum, other)
+                && is_running(quorum, other)
                 && wrong_address(quorum, other).is_none()
         })
     };
     let voters = member.voter.and(member.view)?.voters.iter();
-    let mut voters = voters.filter(|it| it.key.id != member.id && runs(it.key.id));
-    let other = voters.clone().find(|it| is_silent(it))?;
-    // A voter that reaches a third one is probably intact.
-    let suspect = if voters.all(is_silent) {
+    let mut peers =
+        voters.filter(|voter| voter.key.id != member.id && is_running_peer(voter.key.id));
+    let silent_peer = peers.clone().find(|peer| is_silent(peer))?;
+
+    // If the member reaches a third voter, it is probably intact, and the silent peer is at fault.
+    let suspect = if peers.all(is_silent) {
         member.id
     } else {
-        other.key.id
+        silent_peer.key.id
     };
-    let what = format!(
+
+    let text = format!(
         "Voter {} has had no response from voter {} for {}, although both are running.",
         member.id,
-        other.key.id,
-        span(other.silent_ms?.unsigned_abs())
+        silent_peer.key.id,
+        span(silent_peer.silent_ms?.unsigned_abs())
     );
     let advice = "The log of the voter that gets no response has the address and the error: check \
                   host names, firewalls, certificates and credentials.";
     Some(Finding {
         controller: Some(suspect.0),
-        ..finding(Check::BrokenLink, what, advice)
+        ..Finding::of(Check::BrokenLink, text, advice)
     })
-}
-
-/// Whether nothing listens at a given address, and the leader shows that no voter is missing there.
-fn is_outdated_address(quorum: &Quorum<'_>, answer: &Answer) -> bool {
-    let step = answer.failure().map(|failure| failure.step);
-    matches!(step, Some(CallStep::Name | CallStep::Connect))
-        && quorum.leader().is_some()
-        && !quorum.is_outside
-}
-
-/// The cluster is in order, and only the operator's list of addresses is not.
-fn outdated_address(answer: &Answer) -> Finding {
-    let address = &answer.address;
-    let what = format!("No controller listens at {address}, and no voter has that address.");
-    let advice = "If that controller was removed, take its address out of --bootstrap-controller, \
-                  or out of the saved connection profile.";
-    finding(Check::GhostRegistration, what, advice)
-}
-
-/// Failures at addresses of no member. Without a voter set, any of them may be a voter's.
-pub(super) fn other_addresses(quorum: &Quorum<'_>) -> Vec<Finding> {
-    let answers = quorum.answers.iter().filter(|answer| {
-        let mut addresses = quorum.members.iter().flat_map(|it| &it.address);
-        (answer.way == Way::Given || (quorum.voters.is_empty() && !quorum.is_outside))
-            && !addresses.any(|it| *it == answer.address)
-    });
-    let mut advice = "Unless that error names the cause, check the address, and that a controller \
-                      is running there."
-        .to_owned();
-    if quorum.voters.is_empty() && !quorum.views.is_empty() {
-        advice += &format!(" {AFTER_FATAL_FAULT}");
-    }
-
-    let found = answers.filter_map(|answer| {
-        let address = &answer.address;
-        Some(match &answer.view {
-            Err(_) if is_outdated_address(quorum, answer) => outdated_address(answer),
-            Err(_) => finding(
-                Check::Unreachable,
-                format!(
-                    "Cannot query a controller at {address}: {}.",
-                    answer.failure()?.error
-                ),
-                &advice,
-            ),
-            Ok(view) => finding(
-                Check::OtherCluster,
-                format!(
-                    "{address} belongs to cluster {}.",
-                    quorum.other_cluster(view)?
-                ),
-                "Check the address, and the cluster id that the node was formatted with.",
-            ),
-        })
-    });
-    found.collect()
 }

@@ -1,0 +1,68 @@
+//! The findings about queried addresses that belong to no member of the quorum.
+
+use kraftd_common::reason::CallStep;
+
+use super::voters::FATAL_FAULT_WARNING;
+use crate::facts::members::Quorum;
+use crate::facts::voter::{Answer, Way};
+use crate::{Check, Finding};
+
+/// Whether nothing listens at an address that the user has given, and the leader shows that no
+/// voter is missing there.
+fn is_outdated_address(quorum: &Quorum<'_>, answer: &Answer) -> bool {
+    let step = answer.failure().map(|failure| failure.step);
+    matches!(step, Some(CallStep::Name | CallStep::Connect))
+        && quorum.leader().is_some()
+        && !quorum.is_outside
+}
+
+/// Builds the finding for an outdated address: the cluster is in order, and only the operator's
+/// list of addresses is not.
+fn outdated_address(answer: &Answer) -> Finding {
+    let address = &answer.address;
+    let text = format!("No controller listens at {address}, and no voter has that address.");
+    let advice = "If that controller was removed, take its address out of --bootstrap-controller, \
+                  or out of the saved connection profile.";
+    Finding::of(Check::GhostRegistration, text, advice)
+}
+
+/// Reports the problems at addresses that belong to no member. Without a voter set, any of these
+/// addresses may be a voter's.
+pub(super) fn other_addresses(quorum: &Quorum<'_>) -> Vec<Finding> {
+    let answers = quorum.answers.iter().filter(|answer| {
+        let mut member_addresses = quorum.members.iter().flat_map(|member| &member.address);
+        (answer.way == Way::Given || (quorum.voters.is_empty() && !quorum.is_outside))
+            && !member_addresses.any(|address| *address == answer.address)
+    });
+
+    let mut advice = "Unless that error names the cause, check the address, and that a controller \
+                      is running there."
+        .to_owned();
+    if quorum.voters.is_empty() && !quorum.views.is_empty() {
+        advice += &format!(" {FATAL_FAULT_WARNING}");
+    }
+
+    let findings = answers.filter_map(|answer| {
+        let address = &answer.address;
+        Some(match &answer.view {
+            Err(_) if is_outdated_address(quorum, answer) => outdated_address(answer),
+            Err(_) => Finding::of(
+                Check::Unreachable,
+                format!(
+                    "Cannot query a controller at {address}: {}.",
+                    answer.failure()?.error
+                ),
+                &advice,
+            ),
+            Ok(view) => Finding::of(
+                Check::OtherCluster,
+                format!(
+                    "{address} belongs to cluster {}.",
+                    quorum.other_cluster(view)?
+                ),
+                "Check the address, and the cluster id that the node was formatted with.",
+            ),
+        })
+    });
+    findings.collect()
+}
