@@ -11,34 +11,36 @@ use crate::records::AccessControlEntryRecord;
 
 /// The name of a literal pattern that matches every resource of its type.
 const WILDCARD: &str = "*";
-/// The pattern type for a whole name.
+/// The pattern type that matches a whole resource name.
 const LITERAL: i8 = 3;
-/// The pattern type for the beginning of names.
+/// The pattern type that matches all resource names with a prefix.
 const PREFIXED: i8 = 4;
-/// A search costs as much as reading so many entries.
-const OTHERS_MAX: usize = 4;
+/// After this many ACLs of other principals, a lookup searches for the next wanted principal. A
+/// search costs as much as reading this many ACLs.
+const OTHER_PRINCIPALS_MAX: usize = 4;
 
-/// An entry with the numbers of the protocol.
+/// An access control entry, with the numeric codes of Kafka's protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Acl {
-    /// 2 topic, 3 group, 4 cluster, 5 transactional id, 6 delegation token, 7 user.
+    /// The resource type: 2 topic, 3 group, 4 cluster, 5 transactional id, 6 delegation token, 7
+    /// user.
     pub resource_type: i8,
     /// The resource's name, or its prefix.
     pub resource_name: String,
-    /// 3 literal, 4 prefixed.
+    /// The pattern type: 3 literal, 4 prefixed.
     pub pattern_type: i8,
-    /// `Type:name`.
+    /// The principal, as `Type:name`.
     pub principal: String,
-    /// An address, `*`, or (4.4) a block of addresses.
+    /// The client's address, `*`, or a block of addresses (Kafka 4.4).
     pub host: String,
-    /// 2 all, 3 read, 4 write ... as in the protocol.
+    /// The code of the operation, such as 2 all, 3 read, 4 write.
     pub operation: i8,
-    /// 2 deny, 3 allow.
+    /// The permission type: 2 deny, 3 allow.
     pub permission_type: i8,
 }
 
 impl Acl {
-    /// The record of the entry.
+    /// The record that creates this ACL with the given id.
     #[must_use]
     pub fn record(&self, id: Uuid) -> AccessControlEntryRecord {
         AccessControlEntryRecord {
@@ -54,7 +56,7 @@ impl Acl {
         }
     }
 
-    /// The order of entries with the same resource type and name, as in Java's authorizer.
+    /// Compares two ACLs with the same resource type and name, in the order of Kafka's authorizer.
     fn order(&self, other: &Self) -> Ordering {
         let key = |acl: &Self| (acl.pattern_type, acl.operation);
         key(self)
@@ -72,10 +74,10 @@ impl Acl {
     /// Whether the pattern matches every name that the pattern of `other` matches.
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
-        let is_all = |acl: &Self| !acl.is_prefixed() && acl.resource_name == WILDCARD;
-        let is_single = !other.is_prefixed() && !is_all(other);
-        let is_wide_enough = is_single || self.is_prefixed() && other.is_prefixed();
-        is_all(self) || is_wide_enough && self.is_about(&other.resource_name)
+        let is_wildcard = |acl: &Self| !acl.is_prefixed() && acl.resource_name == WILDCARD;
+        let is_other_single_name = !other.is_prefixed() && !is_wildcard(other);
+        let is_wide_enough = is_other_single_name || self.is_prefixed() && other.is_prefixed();
+        is_wildcard(self) || is_wide_enough && self.is_about(&other.resource_name)
     }
 
     /// Whether the pattern matches the name of a resource.
@@ -90,21 +92,21 @@ impl Acl {
     }
 }
 
-/// An entry ordered by resource.
+/// An ACL with its id, as the key of a map that is ordered by resource.
 #[derive(Clone, Debug)]
-struct Named {
+struct AclByResource {
     acl: Arc<Acl>,
     id: Uuid,
 }
 
-impl Named {
+impl AclByResource {
     fn resource(&self) -> (i8, &str) {
         (self.acl.resource_type, &self.acl.resource_name)
     }
 }
 
-impl Ord for Named {
-    /// By resource type and name, [`Acl::order`] and id.
+impl Ord for AclByResource {
+    /// Compares by resource type and name, then by [`Acl::order`], then by id.
     fn cmp(&self, other: &Self) -> Ordering {
         self.resource()
             .cmp(&other.resource())
@@ -113,25 +115,25 @@ impl Ord for Named {
     }
 }
 
-impl PartialOrd for Named {
+impl PartialOrd for AclByResource {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Named {
+impl PartialEq for AclByResource {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Named {}
+impl Eq for AclByResource {}
 
-/// All entries.
+/// All ACLs of an image.
 #[derive(Clone, Debug, Default)]
 pub struct Acls {
     by_id: OrderedMap<Uuid, Arc<Acl>>,
-    by_name: OrderedMap<Named, ()>,
+    by_name: OrderedMap<AclByResource, ()>,
 }
 
 impl PartialEq for Acls {
@@ -141,66 +143,71 @@ impl PartialEq for Acls {
 }
 
 impl Acls {
-    /// All entries by id.
+    /// All ACLs by id.
     #[must_use]
     pub const fn by_id(&self) -> &OrderedMap<Uuid, Arc<Acl>> {
         &self.by_id
     }
 
-    /// The entries that only one of both has. Skips shared memory.
+    /// The ACLs that only one of `self` and `later` has. Memory that both share is not compared.
     pub fn changed<'a>(&'a self, later: &'a Self) -> impl Iterator<Item = &'a Acl> {
         let changes = merge_unshared(&self.by_id, &later.by_id, |old, new| old == new);
         let entries = changes.flat_map(|change| [change.before, change.after]);
         entries.flatten().map(|acl| &**acl)
     }
 
-    /// Whether there is an equal entry with any id.
+    /// Whether there is an equal ACL, with any id.
     #[must_use]
     pub fn contains(&self, acl: &Acl) -> bool {
         let wanted = (acl.resource_type, acl.resource_name.as_str());
-        let order = |known: &Named| {
-            let resource = known.resource().cmp(&wanted);
-            resource.then_with(|| known.acl.order(acl))
+        let order = |entry: &AclByResource| {
+            let resource = entry.resource().cmp(&wanted);
+            resource.then_with(|| entry.acl.order(acl))
         };
-        let place = self.by_name.locate(|known| order(known).is_lt());
-        let first = self.by_name.iter_at(place).next();
-        first.is_some_and(|(known, ())| order(known).is_eq())
+        let position = self.by_name.locate(|entry| order(entry).is_lt());
+        let first = self.by_name.iter_at(position).next();
+        first.is_some_and(|(entry, ())| order(entry).is_eq())
     }
 
-    /// The entries that match the resource: first those with its name or a prefix of it, the
-    /// longest first, then those for all resources of the type. As in Java, the latter do not match
-    /// a name that begins with `*`. The cost does not depend on the number of other entries.
+    /// The ACLs that match a resource: first those with its name or a prefix of it, the longest
+    /// first, then the wildcard ACLs of its type. As in Kafka's authorizer, wildcard ACLs do not
+    /// match a longer name that begins with `*`. The cost does not depend on the number of other
+    /// ACLs.
     pub fn about<'a>(&'a self, resource_type: i8, name: &'a str) -> impl Iterator<Item = &'a Acl> {
         self.about_for(resource_type, name, None)
     }
 
-    /// [`Self::about`] without most entries of other principals than these, but never empty for
-    /// that reason. The cost does not depend on the number of those entries either.
+    /// Like [`Self::about`], but skips most ACLs whose principal is not in `principals`, so that
+    /// the cost does not depend on their number. The result is empty only if that of
+    /// [`Self::about`] is.
     pub fn about_for<'a>(
         &'a self,
         resource_type: i8,
         name: &'a str,
         principals: Option<[&str; 2]>,
     ) -> impl Iterator<Item = &'a Acl> {
-        let named = move |name| self.named_for(resource_type, name, principals);
-        let names = Names {
+        let with_name = move |name| self.named_for(resource_type, name, principals);
+        let prefixes = PrefixNames {
             acls: self,
             resource_type,
             name,
-            end: Some((name, true)),
+            upper_bound: Some((name, true)),
         };
-        // `*` can be a prefix of the name; its literal entries come last.
-        let own = names
-            .flat_map(named)
+
+        // `*` can be a prefix of the name, but its literal ACLs must come last.
+        let specific_acls = prefixes
+            .flat_map(with_name)
             .filter(move |acl| acl.is_about(name))
             .filter(|acl| acl.pattern_type != LITERAL || acl.resource_name != WILDCARD);
-        let has_wildcard = name == WILDCARD || !name.starts_with(WILDCARD);
-        let all = has_wildcard.then(|| named(WILDCARD));
-        let all = all.into_iter().flatten();
-        own.chain(all.filter(|acl| acl.pattern_type == LITERAL))
+
+        let wildcard_applies = name == WILDCARD || !name.starts_with(WILDCARD);
+        let wildcard_acls = wildcard_applies.then(|| with_name(WILDCARD));
+        let wildcard_acls = wildcard_acls.into_iter().flatten();
+        specific_acls.chain(wildcard_acls.filter(|acl| acl.pattern_type == LITERAL))
     }
 
-    /// [`Self::named`], which searches for the next principal after a few entries of others.
+    /// The ACLs of [`Self::named`]. After a few ACLs whose principal is not in `principals`, it
+    /// skips ahead to the next one that is.
     fn named_for<'a>(
         &'a self,
         resource_type: i8,
@@ -208,113 +215,130 @@ impl Acls {
         principals: Option<[&str; 2]>,
     ) -> impl Iterator<Item = &'a Acl> {
         let wanted = (resource_type, name);
-        let place = self.by_name.locate(|known| known.resource() < wanted);
-        let (mut entries, mut others) = (self.by_name.iter_at(place), 0);
+        let position = self.by_name.locate(|entry| entry.resource() < wanted);
+        let mut entries = self.by_name.iter_at(position);
+        let mut other_principal_count = 0;
+
         std::iter::from_fn(move || {
-            let (named, ()) = entries.next().filter(|it| it.0.resource() == wanted)?;
-            let acl = &*named.acl;
-            let Some(principals) = principals.filter(|it| !it.contains(&&*acl.principal)) else {
-                return Some(acl);
+            let (entry, ()) = entries
+                .next()
+                .filter(|(entry, ())| entry.resource() == wanted)?;
+            let acl = &*entry.acl;
+            let principals = match principals {
+                Some(principals) if !principals.contains(&&*acl.principal) => principals,
+                _ => return Some(acl),
             };
-            others += 1;
-            if others % OTHERS_MAX == 0 {
-                let later = principals.into_iter().filter(|it| **it > *acl.principal);
-                let (next, group) = (later.min(), (wanted, acl.pattern_type, acl.operation));
-                entries = self.by_name.iter_at(self.by_name.locate(|known| {
-                    let own = (
-                        known.resource(),
-                        known.acl.pattern_type,
-                        known.acl.operation,
+
+            // Principals are sorted only within a group of equal pattern type and operation. So the
+            // search ends at the next wanted principal of this group, or else at the next group.
+            other_principal_count += 1;
+            if other_principal_count % OTHER_PRINCIPALS_MAX == 0 {
+                let later_principals = principals
+                    .into_iter()
+                    .filter(|principal| **principal > *acl.principal);
+                let next_principal = later_principals.min();
+                let current_group = (wanted, acl.pattern_type, acl.operation);
+                let position = self.by_name.locate(|entry| {
+                    let group = (
+                        entry.resource(),
+                        entry.acl.pattern_type,
+                        entry.acl.operation,
                     );
-                    own < group
-                        || (own == group && next.is_none_or(|it| *known.acl.principal < *it))
-                }));
+                    group < current_group
+                        || (group == current_group
+                            && next_principal.is_none_or(|next| *entry.acl.principal < *next))
+                });
+                entries = self.by_name.iter_at(position);
             }
             Some(acl)
         })
     }
 
-    /// All entries by resource type and name, in the order of Java's authorizer.
+    /// All ACLs by resource type and name, in the order of Kafka's authorizer.
     pub fn in_order(&self) -> impl Iterator<Item = &Acl> {
-        self.by_name.keys().map(|named| &*named.acl)
+        self.by_name.keys().map(|entry| &*entry.acl)
     }
 
-    /// The ids and entries with this resource type and name, with any pattern type.
+    /// The ACLs with exactly this resource type and name and any pattern type, each with its id.
     pub fn named<'a>(
         &'a self,
         resource_type: i8,
         name: &'a str,
     ) -> impl Iterator<Item = (&'a Uuid, &'a Arc<Acl>)> {
         let wanted = (resource_type, name);
-        let place = self.by_name.locate(|known| known.resource() < wanted);
-        let from = self.by_name.iter_at(place).map(|(named, ())| named);
-        from.take_while(move |named| named.resource() == wanted)
-            .map(|named| (&named.id, &named.acl))
+        let position = self.by_name.locate(|entry| entry.resource() < wanted);
+        let entries = self.by_name.iter_at(position).map(|(entry, ())| entry);
+        entries
+            .take_while(move |entry| entry.resource() == wanted)
+            .map(|entry| (&entry.id, &entry.acl))
     }
 
     pub(super) fn insert(&mut self, id: Uuid, acl: Acl) {
         self.remove(id);
         let acl = Arc::new(acl);
         self.by_id.insert(id, Arc::clone(&acl));
-        self.by_name.insert(Named { acl, id }, ());
+        self.by_name.insert(AclByResource { acl, id }, ());
     }
 
-    /// Returns whether the entry existed.
+    /// Removes the ACL with this id, and returns whether it existed.
     pub(super) fn remove(&mut self, id: Uuid) -> bool {
         let Some(acl) = self.by_id.remove(&id) else {
             return false;
         };
-        let found = self.by_name.remove(&Named { acl, id });
-        found.expect("both maps have the same entries");
+        let removed = self.by_name.remove(&AclByResource { acl, id });
+        removed.expect("both maps have the same entries");
         true
     }
 }
 
-/// The resource names of entries that are a prefix of `name` or equal to it, the longest first.
-struct Names<'a> {
+/// Iterates over the resource names of ACLs that are a prefix of `name` or equal to it, the longest
+/// first.
+struct PrefixNames<'a> {
     acls: &'a Acls,
     resource_type: i8,
     name: &'a str,
-    /// The upper limit of the remaining names, and whether it is included.
-    end: Option<(&'a str, bool)>,
+    /// The upper bound of the remaining names, and whether it is inclusive.
+    upper_bound: Option<(&'a str, bool)>,
 }
 
-impl<'a> Iterator for Names<'a> {
+impl<'a> Iterator for PrefixNames<'a> {
     type Item = &'a str;
 
     fn next(&mut self) -> Option<&'a str> {
         loop {
-            let (end, inclusive) = self.end.take()?;
-            let end = (self.resource_type, end);
+            let (bound, is_inclusive) = self.upper_bound.take()?;
+            let bound = (self.resource_type, bound);
             let acls = &self.acls.by_name;
-            let found = if inclusive {
-                acls.last(|known| known.resource() <= end)
+            let (last_entry, ()) = if is_inclusive {
+                acls.last(|entry| entry.resource() <= bound)?
             } else {
-                acls.last(|known| known.resource() < end)
+                acls.last(|entry| entry.resource() < bound)?
             };
-            let (resource_type, found) = found?.0.resource();
+
+            let (resource_type, candidate) = last_entry.resource();
             if resource_type != self.resource_type {
                 return None;
             }
-            if self.name.starts_with(found) {
-                self.end = Some((found, false));
-                return Some(found);
+            if self.name.starts_with(candidate) {
+                self.upper_bound = Some((candidate, false));
+                return Some(candidate);
             }
-            // All remaining prefixes are at most as long as the common prefix with `found`.
-            let shared = common_prefix(self.name, found);
-            self.end = Some((&self.name[..shared], true));
+
+            // No remaining prefix is longer than the common prefix of the name and `candidate`.
+            let common_length = common_prefix(self.name, candidate);
+            self.upper_bound = Some((&self.name[..common_length], true));
         }
     }
 }
 
-/// The length of the common prefix in bytes, in whole characters.
+/// The length in bytes of the common prefix of two strings, without a partial character.
 fn common_prefix(a: &str, b: &str) -> usize {
     let pairs = a.bytes().zip(b.bytes());
-    let mut shared = pairs.take_while(|(a, b)| a == b).count();
-    while !a.is_char_boundary(shared) {
-        shared -= 1;
+    let mut length = pairs.take_while(|(a, b)| a == b).count();
+    while !a.is_char_boundary(length) {
+        length -= 1;
     }
-    shared
+    length
 }
 
 #[cfg(test)]
@@ -385,11 +409,11 @@ mod tests {
             acls.insert(Uuid::from_u128(at), acl(2, &format!("topic-{at:03}"), 3, 3));
         }
         acls.insert(Uuid::from_u128(2_000), acl(2, "top", 4, 3));
-        let mut names = Names {
+        let mut names = PrefixNames {
             acls: &acls,
             resource_type: 2,
             name: "topic-777",
-            end: Some(("topic-777", true)),
+            upper_bound: Some(("topic-777", true)),
         };
         let found: Vec<_> = names.by_ref().collect();
         assert_eq!(found, ["topic-777", "top"]);
@@ -417,7 +441,11 @@ mod tests {
             let principals = [own, "User:*"];
             let is_own = |it: &&Acl| principals.contains(&&*it.principal);
             let found = Vec::from_iter(acls.about_for(2, "t", Some(principals)));
-            assert!(found.len() <= 6 * (2 + 2 * OTHERS_MAX), "{}", found.len());
+            assert!(
+                found.len() <= 6 * (2 + 2 * OTHER_PRINCIPALS_MAX),
+                "{}",
+                found.len()
+            );
             let all = acls.about(2, "t").filter(is_own);
             assert!(found.into_iter().filter(is_own).eq(all), "{own}");
         }
@@ -425,7 +453,11 @@ mod tests {
         let names = Vec::from_iter(for_no_user.map(|acl| acl.resource_name.as_str()));
         assert_eq!(
             names,
-            [["t"; 3 * OTHERS_MAX], ["*"; 3 * OTHERS_MAX]].concat()
+            [
+                ["t"; 3 * OTHER_PRINCIPALS_MAX],
+                ["*"; 3 * OTHER_PRINCIPALS_MAX]
+            ]
+            .concat()
         );
     }
 

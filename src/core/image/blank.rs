@@ -1,58 +1,80 @@
-//! The replicas that got a new directory while their partition had no leader: no leader has filled
-//! them.
+//! Blank replicas: those that got a new directory while their partition had no leader, so that no
+//! leader has filled them.
 //!
 //! Only the order of records shows this. Snapshots lack it, so comparisons of images ignore it, and
-//! an image from a snapshot takes such a replica for one that has data.
+//! an image from a snapshot treats such a replica as one that has data.
 
-use super::{Blank, FoundPartition, Image};
+use super::{BlankReplica, FoundPartition, Image};
 use crate::records::PartitionChangeRecord;
 use crate::types::{NodeId, PartitionId};
 
 impl Image {
-    /// Whether the replica of this broker is known to be such a replica.
+    /// Whether the broker's replica of this partition is known to be blank. A replica that has
+    /// returned to its old directory is not.
     #[must_use]
-    pub fn is_blank(&self, found: FoundPartition<'_>, broker: i32) -> bool {
-        let (topic, index, partition) = (found.topic, found.index, found.state);
-        let known = self.blank.get(&(topic.id(), index.0));
-        let mut known = known.into_iter().flatten();
-        known.any(|it| it.0 == broker && it.1 != partition.directory_of(broker))
+    pub fn is_blank(&self, partition: FoundPartition<'_>, broker: i32) -> bool {
+        let key = (partition.topic.id(), partition.index.0);
+        let mut blank_replicas = self.blank.get(&key).into_iter().flatten();
+        blank_replicas.any(|replica| {
+            replica.broker == broker
+                && replica.old_directory != partition.state.directory_of(broker)
+        })
     }
 
-    /// The replicas of a partition without a leader that this record adds, or moves out of an
-    /// offline directory.
-    pub(super) fn blanked_by(&self, record: &PartitionChangeRecord) -> Option<Vec<Blank>> {
-        let directories = record.directories.as_ref()?;
-        let old = self
-            .topic_by_id(record.topic_id)?
-            .partition(PartitionId(record.partition_id));
-        let old = old.filter(|it| it.leader() < 0)?;
-        let replicas = record.replicas.as_deref().unwrap_or_else(|| old.replicas());
-        let blank = replicas.iter().zip(directories).filter(|(id, new)| {
-            let is_online = |it| {
-                self.broker(NodeId(**id))
-                    .is_some_and(|own| own.has_online_dir(it))
-            };
-            old.directory_of(**id)
-                .is_none_or(|it| it != **new && !is_online(it))
-        });
-        Some(Vec::from_iter(
-            blank.map(|(id, _)| (*id, old.directory_of(*id))),
-        ))
-        .filter(|it| !it.is_empty())
-    }
-
-    /// After the record was applied, with the result of [`Self::blanked_by`] from before.
-    pub(super) fn note_blank(&mut self, record: &PartitionChangeRecord, blank: Option<Vec<Blank>>) {
-        let key = (record.topic_id, record.partition_id);
-        if let Some(mut blank) = blank {
-            let known = self.blank.get(&key).map_or(&[][..], Vec::as_slice);
-            blank.retain(|new| known.iter().all(|it| it.0 != new.0));
-            blank.extend(known);
-            self.blank.insert(key, blank);
+    /// The replicas that this record makes blank: those that it adds to a partition without a
+    /// leader, or moves out of an offline directory. Call this before the record is applied.
+    pub(super) fn replicas_blanked_by(
+        &self,
+        record: &PartitionChangeRecord,
+    ) -> Option<Vec<BlankReplica>> {
+        let new_directories = record.directories.as_ref()?;
+        let topic = self.topic_by_id(record.topic_id)?;
+        let old = topic.partition(PartitionId(record.partition_id))?;
+        if old.leader() >= 0 {
+            return None;
         }
+
+        let is_online = |broker: i32, directory| {
+            self.broker(NodeId(broker))
+                .is_some_and(|registration| registration.has_online_dir(directory))
+        };
+        let replicas = record.replicas.as_deref().unwrap_or_else(|| old.replicas());
+        let mut blank_replicas = Vec::new();
+        for (&broker, &new_directory) in replicas.iter().zip(new_directories) {
+            let old_directory = old.directory_of(broker);
+            if old_directory
+                .is_none_or(|directory| directory != new_directory && !is_online(broker, directory))
+            {
+                blank_replicas.push(BlankReplica {
+                    broker,
+                    old_directory,
+                });
+            }
+        }
+        (!blank_replicas.is_empty()).then_some(blank_replicas)
+    }
+
+    /// Updates the blank replicas of a partition after `record` was applied. `blanked` is the
+    /// result of [`Self::replicas_blanked_by`] from before.
+    pub(super) fn update_blank_replicas(
+        &mut self,
+        record: &PartitionChangeRecord,
+        blanked: Option<Vec<BlankReplica>>,
+    ) {
+        let key = (record.topic_id, record.partition_id);
+        if let Some(mut replicas) = blanked {
+            // A replica that is already blank keeps its entry, which names the directory with its
+            // data.
+            let already_blank = self.blank.get(&key).map_or(&[][..], Vec::as_slice);
+            replicas.retain(|new| already_blank.iter().all(|old| old.broker != new.broker));
+            replicas.extend(already_blank);
+            self.blank.insert(key, replicas);
+        }
+
+        // With a leader, the replicas of the partition can be filled.
         if record.leader >= 0 && !self.blank.is_empty() {
             self.blank.remove(&key);
-            // Only the partitions of deleted topics can be left.
+            // If all partitions have a leader, any remaining entries belong to deleted topics.
             if self.leaderless_count() == 0 {
                 self.blank = Default::default();
             }

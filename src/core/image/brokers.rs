@@ -9,7 +9,7 @@ use crate::records::Endpoint;
 use crate::records::schema::UnknownTags;
 use crate::types::{BrokerEpoch, NodeId, SecurityProtocol, ids};
 
-/// Sorts directory ids as Java does, by their halves as signed numbers. The order is visible in
+/// Sorts directory ids as Kafka does, by their halves as signed numbers. The order is visible in
 /// snapshots.
 pub(super) fn sort_directories(directories: &mut [Uuid]) {
     directories.sort_by_key(|id| {
@@ -18,8 +18,8 @@ pub(super) fn sort_directories(directories: &mut [Uuid]) {
     });
 }
 
-/// One endpoint for each listener name; of several with the same name the last one counts, as in
-/// Java.
+/// One endpoint for each listener name, without unknown tagged fields. As in Kafka, the last of
+/// several endpoints with the same name counts.
 ///
 /// # Errors
 /// The first endpoint without a name or with an unknown security protocol: Java brokers cannot
@@ -30,11 +30,11 @@ pub fn unique_endpoints(endpoints: &[Endpoint]) -> Result<Vec<Endpoint>, &Endpoi
         if endpoint.name.is_empty() || !SecurityProtocol::has_id(endpoint.security_protocol) {
             return Err(endpoint);
         }
-        let known = Endpoint {
+        let without_tags = Endpoint {
             unknown_tags: UnknownTags::default(),
             ..endpoint.clone()
         };
-        unique.insert(&endpoint.name, known);
+        unique.insert(&endpoint.name, without_tags);
     }
     Ok(unique.into_values().collect())
 }
@@ -45,25 +45,25 @@ pub type FeatureRange = (i16, i16);
 /// A registered broker (KIP-631, KIP-858).
 #[derive(Clone, Debug, PartialEq)]
 pub struct Broker {
-    /// The node id.
+    /// The broker's node id.
     pub id: NodeId,
     /// The epoch of this registration.
     pub epoch: BrokerEpoch,
-    /// The id of the process, new at every start.
+    /// The id of the broker's process, new at every start.
     pub incarnation: Uuid,
-    /// In the order of the record.
+    /// The broker's listeners, in the order of its registration record.
     pub endpoints: Vec<Endpoint>,
-    /// By feature name.
+    /// The levels that the broker supports, by feature name.
     pub features: BTreeMap<String, FeatureRange>,
-    /// The rack.
+    /// The broker's `broker.rack`, if it has one.
     pub rack: Option<String>,
-    /// A fenced broker is in no ISR.
+    /// Whether the broker is fenced, and so can neither lead nor join an ISR.
     pub fenced: bool,
     /// True from the start of a controlled shutdown until the next registration.
     pub in_controlled_shutdown: bool,
     /// True for a ZooKeeper broker in migration (3.4 to 3.9).
     pub is_migrating: bool,
-    /// The ids of the online log directories in Java's order; empty for old releases.
+    /// The ids of the online log directories, sorted as in Kafka. Old releases register none.
     pub directories: Vec<Uuid>,
     /// The cordoned log directories (KIP-1066); `None` if the broker never reported any.
     pub cordoned: Option<Vec<Uuid>>,
@@ -73,9 +73,9 @@ pub struct Broker {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BrokerPhase {
     Unregistered,
-    /// It is starting, or has stopped responding.
+    /// The broker is starting, or has stopped responding.
     Fenced,
-    /// Fenced at the end of a controlled shutdown.
+    /// The broker was fenced at the end of a controlled shutdown.
     ShutDown,
     ShuttingDown,
     Active,
@@ -84,10 +84,10 @@ pub enum BrokerPhase {
 impl BrokerPhase {
     #[must_use]
     pub const fn of(broker: Option<&Broker>) -> Self {
-        let Some(it) = broker else {
+        let Some(broker) = broker else {
             return Self::Unregistered;
         };
-        match (it.fenced, it.in_controlled_shutdown) {
+        match (broker.fenced, broker.in_controlled_shutdown) {
             (true, false) => Self::Fenced,
             (true, true) => Self::ShutDown,
             (false, true) => Self::ShuttingDown,

@@ -1,20 +1,20 @@
-//! The invariants of an image, as listed in the documentation of the module.
+//! The invariants of an image, as listed in the documentation of the `image` module.
 //!
-//! They hold between batches. Replay is as lenient as Java, so a log could break invariants 2 and
-//! 4, but controllers do not write such logs.
+//! They hold between batches. The replay is as lenient as Kafka's, so a log could break invariants
+//! 2 and 4 (on the ISR and the leader), but controllers do not write such logs.
 
 use super::tallies::Tallies;
 use super::{Image, Partition, TopicRef, configs, topics};
 use crate::types::NodeId;
 
 impl Image {
-    /// Checks all invariants except the last one.
+    /// Checks all invariants, except that the emitted records reproduce the image.
     ///
     /// # Errors
     /// The first broken invariant.
     pub fn check(&self) -> Result<(), String> {
-        let mut topics = 0;
-        let mut partitions = 0;
+        let mut topic_count = 0;
+        let mut partition_count = 0;
         for topic in self.topics_unordered() {
             self.check_lookups(topic)?;
             if topic.config() != self.topic_config(topic.name()) {
@@ -22,22 +22,24 @@ impl Image {
             }
             for (id, partition) in topic.partitions() {
                 check_partition(partition)
-                    .map_err(|fault| format!("{} partition {id}: {fault}", topic.name()))?;
-                partitions += 1;
+                    .map_err(|error| format!("{} partition {id}: {error}", topic.name()))?;
+                partition_count += 1;
             }
-            topics += 1;
+            topic_count += 1;
         }
-        if topics != self.topic_count() || partitions != self.partition_count() {
+        if topic_count != self.topic_count() || partition_count != self.partition_count() {
             return Err(format!(
-                "counted {topics} topics and {partitions} partitions, kept {} and {}",
+                "counted {topic_count} topics and {partition_count} partitions, kept {} and {}",
                 self.topic_count(),
                 self.partition_count()
             ));
         }
+
         self.check_tallies()?;
         self.topics.check_pools()?;
         self.check_filters()?;
         self.check_configs()?;
+
         for (id, broker) in self.brokers() {
             if broker.id != *id || self.registered_at(*id).is_none() {
                 return Err(format!("broker {id} is stored under another id"));
@@ -49,19 +51,22 @@ impl Image {
         }
     }
 
+    /// Checks the stored counts and the sum of the topic ids against a recount.
     fn check_tallies(&self) -> Result<(), String> {
-        let (mut fresh, mut sum) = (Tallies::default(), 0_i64);
+        let mut recounted = Tallies::default();
+        let mut sum = 0_i64;
         for (slot, topic) in self.topics_in_slots() {
-            fresh.count(slot, topic.partitions().map(|(_, state)| state), 1);
+            recounted.count(slot, topic.partitions().map(|(_, state)| state), 1);
             sum = sum.wrapping_add(topics::summand(topic.id()));
         }
-        let kept = &self.topics.tallies;
-        match (&fresh, sum) == (kept, self.topic_id_sum()) {
-            true => Ok(()),
-            false => Err(format!(
-                "counted {fresh:?} and the sum {sum}, kept {kept:?}"
-            )),
+
+        let stored = &self.topics.tallies;
+        if recounted == *stored && sum == self.topic_id_sum() {
+            return Ok(());
         }
+        Err(format!(
+            "counted {recounted:?} and the sum {sum}, kept {stored:?}"
+        ))
     }
 
     fn check_lookups(&self, topic: TopicRef<'_>) -> Result<(), String> {
@@ -71,6 +76,7 @@ impl Image {
         if by_name != Some(topic.id()) || by_id != Some(name) {
             return Err(format!("lookups of {name} find {by_name:?} and {by_id:?}"));
         }
+
         for other in self.colliding_topics(name) {
             if !self.colliding_topics(other).contains(&name) {
                 return Err(format!(
@@ -83,12 +89,17 @@ impl Image {
 
     fn check_filters(&self) -> Result<(), String> {
         let topics = &self.topics;
-        for (at, topic) in (topics.slot_range()).filter_map(|at| Some((at, topics.slot(at)?))) {
-            let (named, leaders) = (topics.named.get(at), topics.leaders.get(at));
-            for (index, it) in self.view(topic).partitions() {
-                let mut ids = it.replicas().iter().chain(it.elr());
-                if !leaders.may_contain(it.leader())
-                    || !ids.all(|id| named.may_contain(*id) && it.row.brokers.may_contain(*id))
+        for (slot, topic) in
+            (topics.slot_range()).filter_map(|slot| Some((slot, topics.slot(slot)?)))
+        {
+            let brokers = topics.named.get(slot);
+            let leaders = topics.leaders.get(slot);
+            for (index, partition) in self.view(topic).partitions() {
+                let mut ids = partition.replicas().iter().chain(partition.elr());
+                if !leaders.may_contain(partition.leader())
+                    || !ids.all(|id| {
+                        brokers.may_contain(*id) && partition.row.brokers.may_contain(*id)
+                    })
                 {
                     return Err(format!("a filter lacks a broker of {}-{index}", topic.name));
                 }
@@ -112,36 +123,41 @@ impl Image {
 
 fn check_partition(partition: Partition<'_>) -> Result<(), String> {
     let replicas = partition.replicas();
-    let within = |list: &[i32]| list.iter().all(|id| replicas.contains(id));
-    let (isr, elr) = (partition.isr(), partition.elr());
+    let are_replicas = |list: &[i32]| list.iter().all(|id| replicas.contains(id));
+    let isr = partition.isr();
+    let elr = partition.elr();
     if replicas.is_empty() || has_duplicates(replicas) || has_duplicates(isr) || has_duplicates(elr)
     {
         return Err(format!("replicas {replicas:?}, ISR {isr:?}, ELR {elr:?}"));
     }
-    if !within(isr) || isr.iter().any(|id| elr.contains(id)) {
+    if !are_replicas(isr) || isr.iter().any(|id| elr.contains(id)) {
         return Err(format!(
             "ISR {isr:?} and ELR {elr:?} of replicas {replicas:?}"
         ));
     }
-    // The eligible replicas are not compared with the replicas: in Java 4.4.0, a cancelled
-    // reassignment can leave an eligible replica that was removed.
-    let (adding, removing) = (partition.adding(), partition.removing());
-    if !within(adding) || !within(removing) {
+
+    // The ELR is not compared with the replicas: in Kafka 4.4.0, a cancelled reassignment can leave
+    // a removed replica in it.
+    let adding = partition.adding();
+    let removing = partition.removing();
+    if !are_replicas(adding) || !are_replicas(removing) {
         return Err(format!(
             "adding {adding:?}, removing {removing:?} of {replicas:?}"
         ));
     }
+
     let directories = (partition.pools.directories).value(partition.rest().directories);
     let directories = directories.len();
     if directories != replicas.len() {
         return Err(format!("{directories} directories of {replicas:?}"));
     }
+
     let leader = partition.leader();
     if leader != NodeId::NONE.0 && !isr.contains(&leader) {
         return Err(format!("leader {leader} is not in the ISR {isr:?}"));
     }
     let epochs = (partition.leader_epoch(), partition.partition_epoch());
-    if epochs.0 < 0 || epochs.1 < 0 {
+    if partition.leader_epoch() < 0 || partition.partition_epoch() < 0 {
         return Err(format!("epochs {epochs:?}"));
     }
     Ok(())
@@ -150,5 +166,5 @@ fn check_partition(partition: Partition<'_>) -> Result<(), String> {
 fn has_duplicates(list: &[i32]) -> bool {
     list.iter()
         .enumerate()
-        .any(|(at, id)| list[..at].contains(id))
+        .any(|(position, id)| list[..position].contains(id))
 }

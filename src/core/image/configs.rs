@@ -1,5 +1,6 @@
-//! Dynamic configurations of topics, brokers, client metrics and groups. Keys and resource types of
-//! other Kafka releases are kept too: brokers of those releases read them from snapshots.
+//! The dynamic configs of topics, brokers, client metrics and groups. Config names and resource
+//! types of other Kafka releases are kept too, because brokers of those releases read them from
+//! snapshots.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,17 +14,18 @@ use crate::keys;
 pub use crate::keys::{BROKER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::types::NodeId;
 
-/// A resource with a configuration.
+/// A resource that can have dynamic configs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConfigResource {
-    /// [`TOPIC`], [`BROKER`], [`CLIENT_METRICS`], [`GROUP`], or a type of another release.
+    /// The resource type: [`TOPIC`], [`BROKER`], [`CLIENT_METRICS`], [`GROUP`], or one of another
+    /// release.
     pub kind: i8,
     /// The resource's name; empty for the default of all brokers.
     pub name: String,
 }
 
 impl ConfigResource {
-    /// A topic.
+    /// The resource for the configs of a topic.
     #[must_use]
     pub fn topic(name: impl Into<String>) -> Self {
         Self {
@@ -32,7 +34,7 @@ impl ConfigResource {
         }
     }
 
-    /// One node.
+    /// The resource for the configs of one broker or controller.
     #[must_use]
     pub fn broker(id: NodeId) -> Self {
         Self {
@@ -41,7 +43,7 @@ impl ConfigResource {
         }
     }
 
-    /// The default for all brokers.
+    /// The resource for the cluster-wide defaults of all brokers.
     #[must_use]
     pub const fn all_brokers() -> Self {
         Self {
@@ -51,7 +53,7 @@ impl ConfigResource {
     }
 }
 
-/// The keys and values of one resource, sorted by key. A clone copies a pointer.
+/// The config names and values of one resource, sorted by name. A clone copies only a pointer.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct ConfigMap(Arc<[(Arc<str>, Arc<str>)]>);
 
@@ -59,46 +61,46 @@ impl ConfigMap {
     /// The value of `key`, `None` when it is not set.
     #[must_use]
     pub fn get(&self, key: &str) -> Option<&str> {
-        let at = self.position(key).ok()?;
-        Some(&self.0[at].1)
+        let position = self.position(key).ok()?;
+        Some(&self.0[position].1)
     }
 
-    /// Keys and values in order of keys.
+    /// The config names and values, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> + Clone {
         self.0.iter().map(|(key, value)| (&**key, &**value))
     }
 
-    /// How many keys are set.
+    /// How many configs are set.
     #[must_use]
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether no key is set; the image holds no such map.
+    /// Whether no config is set. An image never holds an empty map.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     fn position(&self, key: &str) -> Result<usize, usize> {
-        self.0.binary_search_by(|(known, _)| (**known).cmp(key))
+        self.0.binary_search_by(|(name, _)| (**name).cmp(key))
     }
 
     fn with(&self, key: Arc<str>, value: &str) -> Self {
         let mut pairs = self.0.to_vec();
         let value = Arc::from(value);
         match self.position(&key) {
-            Ok(at) => pairs[at].1 = value,
-            Err(at) => pairs.insert(at, (key, value)),
+            Ok(position) => pairs[position].1 = value,
+            Err(position) => pairs.insert(position, (key, value)),
         }
         Self(pairs.into())
     }
 
     fn without(&self, key: &str) -> Self {
         match self.position(key) {
-            Ok(at) => {
+            Ok(position) => {
                 let mut pairs = self.0.to_vec();
-                pairs.remove(at);
+                pairs.remove(position);
                 Self(pairs.into())
             }
             Err(_) => self.clone(),
@@ -112,42 +114,43 @@ impl fmt::Debug for ConfigMap {
     }
 }
 
-/// The maps that were written last, so that resources with equal configurations share one: in most
-/// clusters many topics have the same. A new map replaces the one with the same hash, so the number
-/// of maps is fixed.
+/// A cache of the config maps that were written last. It lets resources with equal configs share
+/// one map, and in most clusters many topics have equal configs. A new map replaces the one in its
+/// hash bucket, so the size of the cache is fixed.
 #[derive(Clone, Debug)]
-struct Recent(Arc<[Option<ConfigMap>; 64]>);
+struct RecentMaps(Arc<[Option<ConfigMap>; 64]>);
 
-impl Default for Recent {
+impl Default for RecentMaps {
     fn default() -> Self {
         Self(Arc::new([const { None }; 64]))
     }
 }
 
-impl Recent {
-    /// Returns an equal map from here, or adds `map`.
-    fn shared(&mut self, map: ConfigMap) -> ConfigMap {
-        let at = hash_of(&map.0) as usize % self.0.len();
-        match &self.0[at] {
-            Some(known) if *known == map => known.clone(),
+impl RecentMaps {
+    /// Returns a cached map that equals `map`, or caches `map` and returns it.
+    fn deduplicate(&mut self, map: ConfigMap) -> ConfigMap {
+        let bucket = hash_of(&map.0) as usize % self.0.len();
+        match &self.0[bucket] {
+            Some(cached) if *cached == map => cached.clone(),
             Some(_) | None => {
-                Arc::make_mut(&mut self.0)[at] = Some(map.clone());
+                Arc::make_mut(&mut self.0)[bucket] = Some(map.clone());
                 map
             }
         }
     }
 }
 
-/// The configurations of one type by resource name.
+/// The configs of all resources of one type, by resource name.
 type Resources = OrderedMap<Arc<str>, ConfigMap>;
 
-/// All configurations.
+/// All dynamic configs of an image.
 #[derive(Clone, Debug)]
 pub(super) struct Configs {
-    /// By type; none is empty.
+    /// The resources by type. A type without resources has no entry.
     resources: Arc<BTreeMap<i8, Resources>>,
+    /// The interned names of known configs, which all resources share.
     keys: Pool<Arc<str>>,
-    recent: Recent,
+    recent: RecentMaps,
 }
 
 impl Default for Configs {
@@ -155,7 +158,7 @@ impl Default for Configs {
         Self {
             resources: Default::default(),
             keys: Pool::starting_with::<str>(Arc::from("")),
-            recent: Recent::default(),
+            recent: RecentMaps::default(),
         }
     }
 }
@@ -172,9 +175,11 @@ impl Configs {
         if !name.is_empty() {
             return resources.get(name);
         }
-        // Each heartbeat reads the defaults of all brokers several times. They come first.
-        let (first, map) = resources.iter().next()?;
-        first.is_empty().then_some(map)
+
+        // Each heartbeat reads the cluster-wide defaults several times. Their empty name sorts
+        // first, so they need no search.
+        let (first_name, map) = resources.iter().next()?;
+        first_name.is_empty().then_some(map)
     }
 
     /// All resources in order of type and name.
@@ -183,9 +188,10 @@ impl Configs {
         kinds.flat_map(|(kind, maps)| maps.iter().map(|(name, map)| (*kind, &**name, map)))
     }
 
-    /// Most clusters configure no single node, and then need no name.
+    /// The configs of one node, without the cluster-wide defaults.
     pub(super) fn of_node(&self, id: NodeId) -> Option<&ConfigMap> {
         let nodes = self.resources.get(&BROKER)?;
+        // Most clusters configure no individual node, and then the id need not be formatted.
         nodes.keys().find(|name| !name.is_empty())?;
         nodes.get(id.to_string().as_str())
     }
@@ -200,53 +206,59 @@ impl Configs {
         maps.map(|(name, map)| (&**name, map))
     }
 
-    /// Sets a key, or removes it if `value` is `None`. Takes the keys that the resource has, and
-    /// returns the new ones.
+    /// Sets a config of a resource, or deletes it if `value` is `None`. Takes the name and the
+    /// current configs of the resource, and returns its new configs, or `None` if it has none left.
     pub(super) fn set(
         &mut self,
         kind: i8,
-        (name, known): (Arc<str>, Option<ConfigMap>),
+        (name, old_configs): (Arc<str>, Option<ConfigMap>),
         key: &str,
         value: Option<&str>,
     ) -> Option<ConfigMap> {
         let map = match value {
             Some(value) => {
-                // The pool never shrinks, so it has only the keys of a fixed list.
-                let key = match kind != BROKER && keys::find_in(kind, key).is_some() {
-                    false => Arc::from(key),
-                    true => {
-                        let id = self.keys.intern(key);
-                        Arc::clone(self.keys.value(id))
-                    }
+                // The pool never shrinks, so it only gets names from the fixed list of known
+                // configs.
+                let key = if kind != BROKER && keys::find_in(kind, key).is_some() {
+                    let id = self.keys.intern(key);
+                    Arc::clone(self.keys.value(id))
+                } else {
+                    Arc::from(key)
                 };
-                known.unwrap_or_default().with(key, value)
+                old_configs.unwrap_or_default().with(key, value)
             }
-            None => known.map_or_else(ConfigMap::default, |known| known.without(key)),
+            None => {
+                old_configs.map_or_else(ConfigMap::default, |old_configs| old_configs.without(key))
+            }
         };
         if map.is_empty() {
             self.remove(kind, &name);
             return None;
         }
+
         let map = match kind {
             BROKER => map,
-            _ => self.recent.shared(map),
+            _ => self.recent.deduplicate(map),
         };
         let resources = Arc::make_mut(&mut self.resources).entry(kind);
         resources.or_default().insert(name, map.clone());
         Some(map)
     }
 
-    /// The keys that differ, in order of type, name and key.
+    /// The configs that differ from `other`, sorted by resource type, resource name and config
+    /// name.
     pub(super) fn diff<'a>(&'a self, other: &'a Self) -> Vec<Change<ConfigKey<'a>, &'a str>> {
-        static NONE: LazyLock<Resources> = LazyLock::new(Resources::default);
+        static NO_RESOURCES: LazyLock<Resources> = LazyLock::new(Resources::default);
         let kinds = BTreeSet::from_iter(self.resources.keys().chain(other.resources.keys()));
-        let maps = kinds.into_iter().flat_map(|kind| {
-            let [ours, theirs] = [self, other].map(|it| it.resources.get(kind).unwrap_or(&NONE));
+        let changed_resources = kinds.into_iter().flat_map(|kind| {
+            let [ours, theirs] =
+                [self, other].map(|configs| configs.resources.get(kind).unwrap_or(&NO_RESOURCES));
             let changes = merge_unshared(ours, theirs, |a, b| a == b);
             changes.map(move |change| (*kind, change))
         });
+
         let pairs = |map: Option<&'a ConfigMap>| map.into_iter().flat_map(ConfigMap::iter);
-        let keys = maps.flat_map(|(kind, change)| {
+        let keys = changed_resources.flat_map(|(kind, change)| {
             let name: &str = change.key;
             let keys = merge_sorted(pairs(change.before), pairs(change.after), |a, b| a == b);
             keys.map(move |change| change.map_key(|key| ConfigKey { kind, name, key }))
@@ -254,7 +266,7 @@ impl Configs {
         keys.collect()
     }
 
-    /// Removes all keys of a topic.
+    /// Removes all configs of a topic.
     pub(super) fn remove_topic(&mut self, name: &str) {
         self.remove(TOPIC, name);
     }
@@ -263,6 +275,7 @@ impl Configs {
         if self.get(kind, name).is_none() {
             return;
         }
+
         let kinds = Arc::make_mut(&mut self.resources);
         let resources = kinds.entry(kind).or_default();
         resources.remove(name);
@@ -272,14 +285,14 @@ impl Configs {
     }
 }
 
-/// A key in the configuration of a resource.
+/// Identifies one config of one resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ConfigKey<'a> {
-    /// As in [`super::ConfigResource::kind`].
+    /// The resource type; see [`super::ConfigResource::kind`].
     pub kind: i8,
     /// The resource's name; empty for the default of all brokers.
     pub name: &'a str,
-    /// The key.
+    /// The name of the config.
     pub key: &'a str,
 }
 

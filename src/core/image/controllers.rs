@@ -11,14 +11,14 @@ use crate::types::NodeId;
 /// A registered controller.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Controller {
-    /// The node id.
+    /// The controller's node id.
     pub id: NodeId,
-    /// The id of the process.
+    /// The id of the controller's process, new at every start.
     pub incarnation: Uuid,
-    /// Whether it is ready for a migration from ZooKeeper (3.x).
+    /// Whether the controller is ready for a migration from ZooKeeper (Kafka 3.x).
     pub zk_migration_ready: bool,
-    /// In the order of the record.
+    /// The controller's listeners, in the order of its registration record.
     pub endpoints: Vec<Endpoint>,
-    /// By feature name.
+    /// The levels that the controller supports, by feature name.
     pub features: BTreeMap<String, FeatureRange>,
 }

@@ -11,14 +11,17 @@ use indexmap::IndexMap;
 use smallvec::SmallVec;
 use uuid::Uuid;
 
-/// Limits of the table. Further directories are stored with their ids.
+/// The limit of brokers in [`KnownDirectories`]. Directories of further brokers are stored by id.
 const BROKERS_MAX: usize = 10_000;
+/// The limit of known directories per broker. Further directories are stored by id.
 const DIRECTORIES_MAX: usize = 128;
 
 /// The directory of one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Place {
+    /// The position among the known directories of the replica's broker.
     Position(u8),
+    /// The id of a directory for which [`KnownDirectories`] had no room.
     Id(Uuid),
 }
 
@@ -32,24 +35,31 @@ pub type Directories = SmallVec<[Uuid; 4]>;
 pub(super) struct KnownDirectories(Arc<IndexMap<i32, SmallVec<[Uuid; 2]>, FixedState>>);
 
 impl KnownDirectories {
-    /// Adds the directory if it is new.
+    /// The compact form of a broker's directory. Adds the directory to the known ones if it is new.
     pub(super) fn place(&mut self, broker: i32, id: Uuid) -> Place {
-        let known = self.0.get(&broker).map_or(&[][..], |it| it);
-        let at = known.iter().position(|it| *it == id).unwrap_or(known.len());
-        if at == known.len() {
-            if at == DIRECTORIES_MAX || (at == 0 && self.0.len() == BROKERS_MAX) {
+        let known = self
+            .0
+            .get(&broker)
+            .map_or(&[][..], |directories| directories);
+        let position = known
+            .iter()
+            .position(|known_id| *known_id == id)
+            .unwrap_or(known.len());
+        if position == known.len() {
+            if position == DIRECTORIES_MAX || (position == 0 && self.0.len() == BROKERS_MAX) {
                 return Place::Id(id);
             }
-            let all = Arc::make_mut(&mut self.0);
-            all.entry(broker).or_default().push(id);
+            let by_broker = Arc::make_mut(&mut self.0);
+            by_broker.entry(broker).or_default().push(id);
         }
-        Place::Position(at as u8)
+        Place::Position(position as u8)
     }
 
-    /// For a result of [`Self::place`] with the same broker.
+    /// The id of the directory for which [`Self::place`] has returned `place`, with the same
+    /// broker.
     pub(super) fn id(&self, broker: i32, place: Place) -> Uuid {
         match place {
-            Place::Position(at) => self.0[&broker][usize::from(at)],
+            Place::Position(position) => self.0[&broker][usize::from(position)],
             Place::Id(id) => id,
         }
     }

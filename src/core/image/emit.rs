@@ -1,11 +1,11 @@
 //! The records of an image in canonical order, for snapshots.
 //!
-//! The types have Java's order: features with `metadata.version` first, brokers, controllers,
-//! topics with their partitions, configurations, client quotas, producer ids, access control
-//! entries, SCRAM credentials, delegation tokens. Records of one type are sorted, so that equal
-//! images give equal records.
+//! The record types have Kafka's order: features with `metadata.version` first, brokers,
+//! controllers, topics with their partitions, configs, client quotas, producer ids, ACLs, SCRAM
+//! credentials, delegation tokens. Records of one type are sorted, so that equal images give equal
+//! records.
 //!
-//! As in Java, state that the metadata.version of the image does not support is omitted and listed
+//! As in Kafka, state that the metadata.version of the image does not support is omitted and listed
 //! in the result, for example after a downgrade.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +22,7 @@ use crate::records::{
 use crate::types::features::{ELR_VERSION, MetadataVersion};
 use crate::types::{PartitionId, ids};
 
-/// The omitted parts of an image, for a log line.
+/// The descriptions of the parts of an image that its records omit, for a log message.
 pub type Losses = BTreeSet<&'static str>;
 
 /// Creates the records for one metadata.version.
@@ -30,11 +30,12 @@ struct Emitter<'a> {
     sink: &'a mut dyn FnMut(VersionedRecord),
     version: MetadataVersion,
     /// Whether eligible leader replicas are written.
-    elr: bool,
+    writes_elr: bool,
     losses: Losses,
 }
 
-/// Passes the records of up to `count` partitions to `sink`. Returns the position of the next ones.
+/// Passes the records of up to `count` partitions to `sink`. Returns the position of the next
+/// partition, or `None` at the end.
 pub(super) fn partition_records(
     image: &Image,
     from: ScanPosition,
@@ -43,34 +44,31 @@ pub(super) fn partition_records(
 ) -> Option<ScanPosition> {
     let mut emitter = Emitter::new(image, sink);
     let version = emitter.version.partition_record_version();
-    let put = |FoundPartition {
-                   topic,
-                   index: id,
-                   state: partition,
-               }: FoundPartition<'_>| {
-        let record = emitter.partition(topic.id(), id, partition);
+    let emit_partition = |partition: FoundPartition<'_>| {
+        let record =
+            emitter.partition_record(partition.topic.id(), partition.index, partition.state);
         emitter.put(record, version);
         true
     };
-    image.walk(from, count, |_| true, put)
+    image.walk(from, count, |_| true, emit_partition)
 }
 
 impl Image {
-    /// Passes the records to `sink`. Replaying them on an empty image gives the image of
-    /// [`Self::settled`]. The versions are those of the image's metadata.version, or of the lowest
-    /// one if it has none. Returns the omitted parts.
+    /// Passes the records of a snapshot to `sink`, and returns what they omit. Replaying them on an
+    /// empty image gives the image of [`Self::settled`]. The record versions are those of the
+    /// image's metadata.version, or of the lowest one if it has none.
     pub fn emit(&self, sink: &mut dyn FnMut(VersionedRecord)) -> Losses {
         let image = self.settled();
         let mut emitter = Emitter::new(image, sink);
-        emitter.features(image);
-        emitter.cluster(image);
-        emitter.topics(image);
-        emitter.configs(image);
-        emitter.quotas(image);
-        emitter.producer_ids(image);
-        emitter.acls(image);
-        emitter.scram(image);
-        emitter.tokens(image);
+        emitter.emit_features(image);
+        emitter.emit_registrations(image);
+        emitter.emit_topics(image);
+        emitter.emit_configs(image);
+        emitter.emit_quotas(image);
+        emitter.emit_producer_ids(image);
+        emitter.emit_acls(image);
+        emitter.emit_scram(image);
+        emitter.emit_tokens(image);
         emitter.losses
     }
 }
@@ -82,7 +80,7 @@ impl<'a> Emitter<'a> {
         Self {
             sink,
             version,
-            elr: version.is_elr_supported() && image.features.level(ELR_VERSION) >= 1,
+            writes_elr: version.is_elr_supported() && image.features.level(ELR_VERSION) >= 1,
             losses: Losses::new(),
         }
     }
@@ -91,15 +89,16 @@ impl<'a> Emitter<'a> {
         (self.sink)(record.into().at(version));
     }
 
-    /// Whether a value is written; adds a loss if it is set and not supported.
-    fn supports(&mut self, supported: bool, is_set: bool, loss: &'static str) -> bool {
-        if is_set && !supported {
+    /// Returns whether to write an optional part of the image. If the part is set but the
+    /// metadata.version does not support it, adds `loss` to the losses.
+    fn check_support(&mut self, is_supported: bool, is_set: bool, loss: &'static str) -> bool {
+        if is_set && !is_supported {
             self.losses.insert(loss);
         }
-        is_set && supported
+        is_set && is_supported
     }
 
-    fn features(&mut self, image: &Image) {
+    fn emit_features(&mut self, image: &Image) {
         for (name, level) in image.features.iter() {
             let record = FeatureLevelRecord {
                 name: name.to_owned(),
@@ -110,15 +109,16 @@ impl<'a> Emitter<'a> {
         }
     }
 
-    fn cluster(&mut self, image: &Image) {
+    fn emit_registrations(&mut self, image: &Image) {
         for broker in image.brokers.values() {
-            let record = self.broker(broker);
+            let record = self.broker_record(broker);
             self.put(record, self.version.register_broker_record_version());
         }
-        let any = !image.controllers.is_empty();
-        if self.supports(
+
+        let has_controllers = !image.controllers.is_empty();
+        if self.check_support(
             self.version.controller_registration(),
-            any,
+            has_controllers,
             "the registrations of controllers",
         ) {
             for controller in image.controllers.values() {
@@ -127,7 +127,7 @@ impl<'a> Emitter<'a> {
         }
     }
 
-    fn broker(&mut self, broker: &Broker) -> RegisterBrokerRecord {
+    fn broker_record(&mut self, broker: &Broker) -> RegisterBrokerRecord {
         let mut record = RegisterBrokerRecord {
             broker_id: broker.id.0,
             incarnation_id: broker.incarnation,
@@ -139,24 +139,27 @@ impl<'a> Emitter<'a> {
             features: supported_features(&broker.features),
             ..RegisterBrokerRecord::default()
         };
-        let migrating = broker.is_migrating;
-        record.is_migrating_zk_broker = self.supports(
+
+        // The remaining fields exist only from some metadata.version on.
+        record.is_migrating_zk_broker = self.check_support(
             self.version.supports_migration(),
-            migrating,
+            broker.is_migrating,
             "the migration state of brokers",
         );
-        let any = !broker.directories.is_empty();
-        if self.supports(
+
+        let has_directories = !broker.directories.is_empty();
+        if self.check_support(
             self.version.directory_assignment(),
-            any,
+            has_directories,
             "the log directories of brokers",
         ) {
             record.log_dirs.clone_from(&broker.directories);
         }
-        let any = broker.cordoned.is_some();
-        if self.supports(
+
+        let has_cordoned_directories = broker.cordoned.is_some();
+        if self.check_support(
             self.version.cordoned_log_dirs(),
-            any,
+            has_cordoned_directories,
             "the cordoned log directories of brokers",
         ) {
             record.cordoned_log_dirs.clone_from(&broker.cordoned);
@@ -164,7 +167,7 @@ impl<'a> Emitter<'a> {
         record
     }
 
-    fn topics(&mut self, image: &Image) {
+    fn emit_topics(&mut self, image: &Image) {
         let version = self.version.partition_record_version();
         for topic in image.topics() {
             let record = TopicRecord {
@@ -174,13 +177,13 @@ impl<'a> Emitter<'a> {
             };
             self.put(record, 0);
             for (id, partition) in topic.partitions() {
-                let record = self.partition(topic.id(), id, partition);
+                let record = self.partition_record(topic.id(), id, partition);
                 self.put(record, version);
             }
         }
     }
 
-    fn partition(
+    fn partition_record(
         &mut self,
         topic: Uuid,
         id: PartitionId,
@@ -199,13 +202,16 @@ impl<'a> Emitter<'a> {
             partition_epoch: partition.partition_epoch(),
             ..PartitionRecord::default()
         };
+
+        // Without support for directories, every replica counts as migrating, so that value is no
+        // loss.
         let directories = partition.directories();
         if self.version.directory_assignment() {
             record.directories = directories.to_vec();
         } else if directories.iter().any(|id| *id != ids::DIR_MIGRATING) {
             self.losses.insert("the directories of replicas");
         }
-        if self.elr {
+        if self.writes_elr {
             record.eligible_leader_replicas = unless_empty(partition.elr());
             record.last_known_elr = unless_empty(partition.last_known_elr());
         } else if !partition.elr().is_empty() || !partition.last_known_elr().is_empty() {
@@ -215,7 +221,7 @@ impl<'a> Emitter<'a> {
         record
     }
 
-    fn configs(&mut self, image: &Image) {
+    fn emit_configs(&mut self, image: &Image) {
         for (kind, name, map) in image.configs() {
             for (key, value) in map.iter() {
                 let record = ConfigRecord {
@@ -230,7 +236,7 @@ impl<'a> Emitter<'a> {
         }
     }
 
-    fn quotas(&mut self, image: &Image) {
+    fn emit_quotas(&mut self, image: &Image) {
         for (entity, values) in image.quotas.iter() {
             for (key, value) in values {
                 self.put(quota_record(entity, key, Some(*value)), 0);
@@ -238,7 +244,7 @@ impl<'a> Emitter<'a> {
         }
     }
 
-    fn producer_ids(&mut self, image: &Image) {
+    fn emit_producer_ids(&mut self, image: &Image) {
         if let Some(next_producer_id) = image.next_producer_id {
             let record = ProducerIdsRecord {
                 broker_id: -1,
@@ -250,20 +256,21 @@ impl<'a> Emitter<'a> {
         }
     }
 
-    fn acls(&mut self, image: &Image) {
+    fn emit_acls(&mut self, image: &Image) {
         for (id, acl) in image.acls.by_id().iter() {
             self.put(acl.record(*id), 0);
         }
     }
 
-    fn scram(&mut self, image: &Image) {
-        if !self.supports(
+    fn emit_scram(&mut self, image: &Image) {
+        if !self.check_support(
             self.version.supports_scram(),
             !image.scram.is_empty(),
             "SCRAM credentials",
         ) {
             return;
         }
+
         for ((name, mechanism), credential) in image.scram.iter() {
             let record = UserScramCredentialRecord {
                 name: name.clone(),
@@ -278,14 +285,15 @@ impl<'a> Emitter<'a> {
         }
     }
 
-    fn tokens(&mut self, image: &Image) {
-        if !self.supports(
+    fn emit_tokens(&mut self, image: &Image) {
+        if !self.check_support(
             self.version.supports_delegation_tokens(),
             !image.tokens.is_empty(),
             "delegation tokens",
         ) {
             return;
         }
+
         for (id, token) in image.tokens.iter() {
             self.put(token.record(id), 0);
         }

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use crate::types::features::{METADATA_VERSION, MetadataVersion};
 
-/// The finalized levels.
+/// The finalized feature levels of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Features {
     pub(super) metadata_version: Option<MetadataVersion>,
-    /// Without `metadata.version`; levels above 0.
+    /// The levels of all features except `metadata.version`, by name. Level 0 is not stored.
     pub(super) others: BTreeMap<String, i16>,
 }
 
@@ -31,8 +31,8 @@ impl Features {
 
     /// Every finalized feature, `metadata.version` first and the others in order of their names.
     pub fn iter(&self) -> impl Iterator<Item = (&str, i16)> {
-        let first = self.metadata_version.map(MetadataVersion::level);
-        first
+        let metadata_version = self.metadata_version.map(MetadataVersion::level);
+        metadata_version
             .map(|level| (METADATA_VERSION, level))
             .into_iter()
             .chain(self.others.iter().map(|(name, level)| (&**name, *level)))

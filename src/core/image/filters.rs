@@ -1,42 +1,47 @@
-//! Which topics and rows may name a broker. With these filters, a scan reads neither most topics
-//! nor the lists of most rows.
+//! Bloom filters that tell which topics and partitions may involve a broker. With them, a scan for
+//! a broker skips most topics, and most partitions without reading their lists.
 
 use std::ops::Range;
 
 use super::store::table::Table;
 
-/// A set of brokers that may contain others too (a Bloom filter).
+/// A Bloom filter of broker ids: it contains every added broker, and possibly others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BrokerBits<const WORDS: usize>([u32; WORDS]);
 
 impl<const WORDS: usize> BrokerBits<WORDS> {
     pub(super) const EMPTY: Self = Self([0; WORDS]);
 
-    /// Two bits, each with its word.
+    /// The two bits of a broker id, each as the index of a word and a mask.
     #[inline]
     fn bits(id: i32) -> [(usize, u32); 2] {
         let id = id.cast_unsigned();
-        let place = |it: u32| (it as usize / 32 % WORDS, 1 << (it % 32));
-        [place(id), place(id.wrapping_mul(0x9e37_79b9) >> 24)]
+        let word_and_mask = |bit: u32| (bit as usize / 32 % WORDS, 1 << (bit % 32));
+        [
+            word_and_mask(id),
+            word_and_mask(id.wrapping_mul(0x9e37_79b9) >> 24),
+        ]
     }
 
     #[inline]
     pub(super) fn add(&mut self, id: i32) {
-        let [one, other] = Self::bits(id);
-        self.0[one.0] |= one.1;
-        self.0[other.0] |= other.1;
+        let [(first_word, first_mask), (second_word, second_mask)] = Self::bits(id);
+        self.0[first_word] |= first_mask;
+        self.0[second_word] |= second_mask;
     }
 
     #[inline]
     pub(super) fn may_contain(&self, id: i32) -> bool {
-        let [one, other] = Self::bits(id);
-        (self.0[one.0] & one.1 != 0) & (self.0[other.0] & other.1 != 0)
+        let [(first_word, first_mask), (second_word, second_mask)] = Self::bits(id);
+        (self.0[first_word] & first_mask != 0) & (self.0[second_word] & second_mask != 0)
     }
 }
 
+/// The filter for the brokers of a whole topic, with 256 bits.
 pub(super) type TopicBits = BrokerBits<8>;
 
-/// A filter for the topic in each slot. They lie side by side, so a search reads little memory.
+/// A filter for the topic in each slot. The filters are contiguous, so a search reads little
+/// memory.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Filters(Table<TopicBits>);
 
@@ -45,15 +50,15 @@ impl Filters {
         self.0.get(slot).copied().unwrap_or(TopicBits::EMPTY)
     }
 
-    /// The slot is a known one, or the next one.
+    /// Sets the filter of a slot, which must exist already or directly follow the last one.
     pub(super) fn set(&mut self, slot: usize, bits: TopicBits) {
         match self.0.get_mut(slot) {
-            Some(known) => *known = bits,
+            Some(filter) => *filter = bits,
             None => _ = self.0.push(bits),
         }
     }
 
-    /// Copies no shared memory if the filter has these brokers.
+    /// Adds brokers to the filter of a slot. If it already has them, no shared memory is copied.
     pub(super) fn add(&mut self, slot: usize, ids: &[i32]) {
         let old = self.get(slot);
         let mut new = old;
@@ -63,13 +68,14 @@ impl Filters {
         }
     }
 
-    /// Takes slots from the front of `slots`, up to the first one that may have the broker.
+    /// Returns the first of `slots` whose filter may contain the broker `id`, and advances `slots`
+    /// past it.
     pub(super) fn next(&self, slots: &mut Range<usize>, id: i32) -> Option<usize> {
         while slots.start < slots.end {
-            let run = self.0.run_from(slots.start)?;
-            let found = run.iter().position(|it| it.may_contain(id));
-            slots.start += found.unwrap_or(run.len());
-            if found.is_some() {
+            let filters = self.0.run_from(slots.start)?;
+            let position = filters.iter().position(|filter| filter.may_contain(id));
+            slots.start += position.unwrap_or(filters.len());
+            if position.is_some() {
                 return slots.next();
             }
         }

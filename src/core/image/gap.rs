@@ -1,16 +1,17 @@
-//! The distance between the surviving metadata and a quorum that continues after a loss.
+//! The epoch bump: the gap in offsets, epochs and producer ids that a quorum leaves when it
+//! continues after a loss of metadata.
 //!
 //! Brokers and clients may remember offsets, epochs and producer ids from records that are lost.
-//! The quorum continues far above them. So a broker accepts the partitions as they are now, and no
-//! producer id is assigned twice. `kraftd recover` also skips offsets, so that a broker replaces
-//! its log with the new snapshot.
+//! The quorum continues far above them. So a broker accepts the surviving state of the partitions,
+//! and no producer id is assigned twice. `kraftd recover` also skips offsets, so that a broker
+//! replaces its log with the new snapshot.
 //!
 //! The new numbers come from the clock, which advances faster than a cluster uses them. So they are
 //! also above those of earlier recoveries that the source does not know.
 //!
-//! A running quorum writes its gap in many batches. The first one skips the producer ids to one
-//! below their target, and the last one to the target. So every image, also from a snapshot that
-//! Java wrote, shows whether the gap is finished.
+//! A running quorum writes its epoch bump in many batches. The first one raises the next producer
+//! id to one below its target, and the last one to the target. So every image shows whether the
+//! epoch bump is finished, even one from a snapshot that the Java controller wrote.
 
 use super::emit::partition_records;
 use super::{Image, ScanPosition};
@@ -18,23 +19,26 @@ use crate::records::{ProducerIdsRecord, Record, VersionedRecord};
 use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 
 const ORIGIN: Timestamp = Timestamp::ORIGIN;
-/// Added to the age of the metadata.
+/// The safety margin that is added to the age of the surviving metadata.
 const MARGIN_MS: i64 = 10_000;
-/// An epoch that is further ahead of the clock does not follow it, as in [`Epoch::jump`].
+/// An epoch that is further ahead of the clock than this is raised by at least [`Epoch::JUMP`], as
+/// in [`Epoch::jump`].
 const AHEAD_MS_MAX: i64 = Epoch::JUMP.0 as i64 * 1_000 / 2;
-/// A thousand blocks for each second between two jumps.
+/// The producer ids that are reserved for each epoch. Epochs follow the clock, so this allows a
+/// thousand blocks of ids for each second between two jumps.
 const PRODUCER_IDS_PER_EPOCH: i64 = 1_000_000;
 
 /// Raises epochs by one for each second, offsets and producer ids by one for each millisecond.
 #[derive(Clone, Copy, Debug)]
 pub struct Gap {
-    /// The lowest result.
+    /// The milliseconds since [`Timestamp::ORIGIN`]. No raised offset or producer id is lower.
     clock_ms: i64,
-    /// The smallest increase.
+    /// The age of the surviving metadata plus a margin. Offsets and producer ids grow by at least
+    /// this.
     age_ms: i64,
 }
 
-/// The id after a gap would leave too few offsets or epochs for the quorum.
+/// The snapshot id after an epoch bump would leave too few offsets or epochs for the quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the new offset {offset} or epoch {epoch} is too high: check the clock")]
 pub struct GapTooLarge {
@@ -43,6 +47,7 @@ pub struct GapTooLarge {
 }
 
 impl Gap {
+    /// The epoch bump at the time `now`, for metadata whose newest record is from `written`.
     pub fn between(written: Timestamp, now: Timestamp) -> Self {
         let written = written.max(ORIGIN);
         let age_ms = now.limited_by(written).0.saturating_sub(written.0);
@@ -52,41 +57,47 @@ impl Gap {
         }
     }
 
-    /// The gap in a running quorum. It reads no clock or timestamp: the voters have agreed on the
-    /// time when they jumped to this epoch.
+    /// The epoch bump of the leader of `epoch` in a running quorum. It reads no clock or timestamp,
+    /// because the voters have agreed on the time when they jumped to this epoch.
     pub fn of_leader(epoch: Epoch) -> Self {
         Self::between(epoch.time(), epoch.time())
     }
 
-    fn offset(self, old: i64) -> i64 {
+    /// Raises an offset or a producer id.
+    fn raise_offset(self, old: i64) -> i64 {
         old.saturating_add(self.age_ms).max(self.clock_ms)
     }
 
-    fn epoch(self, old: i32) -> i32 {
+    /// Raises an epoch, which counts seconds where an offset counts milliseconds.
+    fn raise_epoch(self, old: i32) -> i32 {
         let old_ms = i64::from(old) * 1_000;
         let is_ahead = old_ms > self.clock_ms.saturating_add(AHEAD_MS_MAX);
         let lowest = old.saturating_add(if is_ahead { Epoch::JUMP.0 } else { 0 });
-        i32::try_from(self.offset(old_ms) / 1_000).map_or(i32::MAX, |it| it.max(lowest))
+        i32::try_from(self.raise_offset(old_ms) / 1_000)
+            .map_or(i32::MAX, |raised| raised.max(lowest))
     }
 
-    /// The id of the new snapshot.
+    /// The id of the new snapshot, for surviving metadata that ends at `last`.
     pub fn after(self, last: OffsetAndEpoch) -> Result<OffsetAndEpoch, GapTooLarge> {
-        let offset = Offset(self.offset(last.offset.0));
-        let epoch = Epoch(self.epoch(last.epoch.0));
+        let offset = Offset(self.raise_offset(last.offset.0));
+        let epoch = Epoch(self.raise_epoch(last.epoch.0));
         if epoch > Epoch::FAR || offset.0 > i64::MAX / 2 {
             return Err(GapTooLarge { offset, epoch });
         }
         Ok(OffsetAndEpoch { offset, epoch })
     }
 
-    /// The records of the new snapshot.
+    /// Passes the records of the new snapshot to `sink`: those of `image`, with raised epochs and
+    /// producer ids.
     pub fn emit(self, image: &Image, sink: &mut dyn FnMut(VersionedRecord)) {
         image.emit(&mut |record| match record.record {
-            // Controllers register again, with their new addresses.
+            // Controllers register again, with their new addresses. The producer ids follow below.
             Record::RegisterController(_) | Record::ProducerIds(_) => {}
-            _ => sink(self.raise(record)),
+            _ => sink(self.raise_partition_epochs(record)),
         });
-        sink(producer_ids(self.offset(image.next_producer_id())));
+        sink(producer_ids_record(
+            self.raise_offset(image.next_producer_id()),
+        ));
     }
 
     /// The records that raise the epochs of up to `count` partitions in a running quorum, and the
@@ -98,53 +109,58 @@ impl Gap {
         count: usize,
     ) -> (Vec<VersionedRecord>, Option<ScanPosition>) {
         let mut records = Vec::new();
-        let mut sink = |record| records.push(self.raise(record));
+        let mut sink = |record| records.push(self.raise_partition_epochs(record));
         let next = partition_records(image, from, count, &mut sink);
         (records, next)
     }
 
-    fn raise(self, mut record: VersionedRecord) -> VersionedRecord {
-        if let Record::Partition(it) = &mut record.record {
-            it.leader_epoch = self.epoch(it.leader_epoch);
-            it.partition_epoch = self.epoch(it.partition_epoch);
+    fn raise_partition_epochs(self, mut record: VersionedRecord) -> VersionedRecord {
+        if let Record::Partition(partition) = &mut record.record {
+            partition.leader_epoch = self.raise_epoch(partition.leader_epoch);
+            partition.partition_epoch = self.raise_epoch(partition.partition_epoch);
         }
         record
     }
 }
 
-/// Whether a leader has begun a gap, and none has finished it.
+/// Whether a leader has begun an epoch bump, and no leader has finished it.
 pub fn is_unfinished(image: &Image) -> bool {
     let target = image.next_producer_id().saturating_add(1);
     target >= first_producer_id(Epoch::JUMP) && target % PRODUCER_IDS_PER_EPOCH == 0
 }
 
-/// The record after which [`is_unfinished`] holds, unless it does already.
+/// The first record of an epoch bump, which makes [`is_unfinished`] true. `None` if the next
+/// producer id already has the value that it would set.
 pub fn begin(image: &Image, epoch: Epoch) -> Option<VersionedRecord> {
     let next = image.next_producer_id();
-    let last = (next - next % PRODUCER_IDS_PER_EPOCH).saturating_add(PRODUCER_IDS_PER_EPOCH - 1);
-    let last = last.max(first_producer_id(epoch.max(Epoch::JUMP)) - 1);
-    (next < last).then(|| producer_ids(last))
+    // The marker is one below a multiple of `PRODUCER_IDS_PER_EPOCH`.
+    let marker = (next - next % PRODUCER_IDS_PER_EPOCH).saturating_add(PRODUCER_IDS_PER_EPOCH - 1);
+    let marker = marker.max(first_producer_id(epoch.max(Epoch::JUMP)) - 1);
+    (next < marker).then(|| producer_ids_record(marker))
 }
 
 /// The lowest producer id that the leader of `epoch` gives out.
 ///
 /// Every leader that can lack committed records has an epoch after a jump ([`Epoch::jump`]). Its
-/// ids follow from that epoch alone, so no crash between a loss and a record makes it forget them.
+/// producer ids follow from that epoch alone, so it skips them even if it crashes between the loss
+/// and its first record.
 pub fn first_producer_id(epoch: Epoch) -> i64 {
-    match epoch < Epoch::JUMP {
-        true => 0,
-        false => i64::from(epoch.0) * PRODUCER_IDS_PER_EPOCH,
+    if epoch < Epoch::JUMP {
+        0
+    } else {
+        i64::from(epoch.0) * PRODUCER_IDS_PER_EPOCH
     }
 }
 
-/// The record that skips to [`first_producer_id`], if the image is below it. It finishes a gap.
+/// The record that skips to [`first_producer_id`], if the image is below it. It also finishes an
+/// unfinished epoch bump.
 pub fn skip_producer_ids(image: &Image, epoch: Epoch) -> Option<VersionedRecord> {
     let next = image.next_producer_id();
     let first = first_producer_id(epoch).max(next.saturating_add(is_unfinished(image).into()));
-    (next < first).then(|| producer_ids(first))
+    (next < first).then(|| producer_ids_record(first))
 }
 
-fn producer_ids(next_producer_id: i64) -> VersionedRecord {
+fn producer_ids_record(next_producer_id: i64) -> VersionedRecord {
     let record = ProducerIdsRecord {
         broker_id: -1,
         next_producer_id,
@@ -164,10 +180,10 @@ mod tests {
 
     #[test]
     fn old_backup_continues_above_later_recoveries() {
-        let first = gap(100, 101).epoch(7);
-        let second = gap(102, 103).epoch(first + 5);
+        let first = gap(100, 101).raise_epoch(7);
+        let second = gap(102, 103).raise_epoch(first + 5);
         assert!(second > first + 5);
-        assert!(gap(50, 104).epoch(3) > second + 5);
+        assert!(gap(50, 104).raise_epoch(3) > second + 5);
     }
 
     #[test]
@@ -175,12 +191,18 @@ mod tests {
         const YEAR_S: i32 = 365 * 86_400;
         let ahead = 41 * YEAR_S;
         assert_eq!(
-            Gap::of_leader(Epoch(ahead + 10_001)).epoch(ahead),
+            Gap::of_leader(Epoch(ahead + 10_001)).raise_epoch(ahead),
             ahead + 10_001
         );
-        assert_eq!(Gap::of_leader(Epoch(YEAR_S)).epoch(ahead), ahead + 10_000);
-        assert_eq!(Gap::of_leader(Epoch(YEAR_S)).epoch(YEAR_S), YEAR_S + 10);
-        let added = gap(0, i64::from(ahead) / 60).epoch(ahead) - ahead;
+        assert_eq!(
+            Gap::of_leader(Epoch(YEAR_S)).raise_epoch(ahead),
+            ahead + 10_000
+        );
+        assert_eq!(
+            Gap::of_leader(Epoch(YEAR_S)).raise_epoch(YEAR_S),
+            YEAR_S + 10
+        );
+        let added = gap(0, i64::from(ahead) / 60).raise_epoch(ahead) - ahead;
         assert!((YEAR_S..2 * YEAR_S).contains(&added), "{added}");
     }
 
@@ -198,7 +220,10 @@ mod tests {
             let replay = |image: &mut Image, record: Option<VersionedRecord>| {
                 record.inspect(|it| image.replay(&it.record, Offset(1)).unwrap());
             };
-            replay(&mut image, (before > 0).then(|| producer_ids(before)));
+            replay(
+                &mut image,
+                (before > 0).then(|| producer_ids_record(before)),
+            );
             assert_eq!(is_unfinished(&image), before == first - 1);
             let record = begin(&image, Epoch(50_000));
             replay(&mut image, record);
@@ -212,7 +237,7 @@ mod tests {
 
     #[test]
     fn wrong_clock_never_lowers_numbers() {
-        assert!(gap(100, -100).epoch(7) > 7);
+        assert!(gap(100, -100).raise_epoch(7) > 7);
         assert!(
             gap(100, 100_000_000)
                 .after(OffsetAndEpoch::BOOTSTRAP)

@@ -5,30 +5,34 @@ use std::collections::BTreeMap;
 
 use super::store::ordered::OrderedMap;
 
-/// The entries that only one map has or for which `same` is false, in order of keys.
+/// The entries that only one map has or for whose values `is_same` is false, in the order of keys.
 pub(super) fn merge<'a, K: Ord, V>(
     before: &'a BTreeMap<K, V>,
     after: &'a BTreeMap<K, V>,
-    same: impl Fn(&V, &V) -> bool,
+    is_same: impl Fn(&V, &V) -> bool,
 ) -> impl Iterator<Item = Change<&'a K, &'a V>> {
-    merge_sorted(before.iter(), after.iter(), move |a, b| same(a, b))
+    merge_sorted(before.iter(), after.iter(), move |a, b| is_same(a, b))
 }
 
-/// [`merge`] that skips shared memory.
+/// Like [`merge`], but does not compare the chunks that both maps share.
 pub(super) fn merge_unshared<'a, K: Ord, V>(
     before: &'a OrderedMap<K, V>,
     after: &'a OrderedMap<K, V>,
-    same: impl Fn(&V, &V) -> bool,
+    is_same: impl Fn(&V, &V) -> bool,
 ) -> impl Iterator<Item = Change<&'a K, &'a V>> {
-    let apart = (before.unshared(after), after.unshared(before));
-    merge_sorted(apart.0, apart.1, move |a, b| same(a, b))
+    merge_sorted(
+        before.unshared(after),
+        after.unshared(before),
+        move |a, b| is_same(a, b),
+    )
 }
 
-/// The entries that only one side has or for which `same` is false. Both sides must be sorted.
+/// The entries that only one iterator has or for whose values `is_same` is false. Both iterators
+/// must be sorted by key.
 pub(super) fn merge_sorted<K: Ord, V>(
     before: impl Iterator<Item = (K, V)>,
     after: impl Iterator<Item = (K, V)>,
-    same: impl Fn(&V, &V) -> bool,
+    is_same: impl Fn(&V, &V) -> bool,
 ) -> impl Iterator<Item = Change<K, V>> {
     let mut before = before.peekable();
     let mut after = after.peekable();
@@ -40,12 +44,15 @@ pub(super) fn merge_sorted<K: Ord, V>(
                 (None, Some(_)) => Ordering::Greater,
                 (Some((old, _)), Some((new, _))) => old.cmp(new),
             };
+
+            // The side with the smaller key has an entry that the other side lacks.
             let (key, old, new) = match order {
                 Ordering::Less => before.next().map(|(key, old)| (key, Some(old), None))?,
                 Ordering::Greater => after.next().map(|(key, new)| (key, None, Some(new)))?,
                 Ordering::Equal => {
-                    let ((key, old), (_, new)) = (before.next()?, after.next()?);
-                    if same(&old, &new) {
+                    let (key, old) = before.next()?;
+                    let (_, new) = after.next()?;
+                    if is_same(&old, &new) {
                         continue;
                     }
                     (key, Some(old), Some(new))

@@ -4,17 +4,22 @@
 //! O(1): unchanged parts are shared, and a change copies only what it touches. So images can be
 //! published, kept until their offset is committed, or given to a snapshot writer at no cost.
 //!
+//! Each topic has a *slot*, a small number that indexes the tables of topics. Each partition is a
+//! *row* of fixed size, which refers to its lists of brokers by their ids in a *pool* of interned
+//! values.
+//!
 //! Images are compared by value: ids of interned lists and slots of topics may differ between two
 //! nodes and are not visible. Iterators are sorted by name, id or index unless they say otherwise.
 //!
 //! Invariants, checked by [`Image::check`] (the last one by tests):
 //!
-//! 1. lookups by name, by id and by folded name find exactly the existing topics;
+//! 1. lookups by name, by id and by folded name (with `_` for `.`) find exactly the existing
+//!    topics;
 //! 2. the ISR and the added and removed replicas are replicas of the partition, and no eligible
 //!    leader is in the ISR;
 //! 3. a partition has as many directories as replicas;
 //! 4. the leader is none or an in-sync replica, and epochs are not negative;
-//! 5. the stored counts and filters, and the configuration that each topic keeps, are correct;
+//! 5. the stored counts and filters, and the copy of its config that each topic keeps, are correct;
 //! 6. the pools contain all values that rows use, and few others;
 //! 7. replaying the records of [`Image::emit`] on an empty image gives an equal image.
 
@@ -77,16 +82,16 @@ pub use crate::records::Endpoint;
 /// The state of a migration from ZooKeeper (Kafka 3.4 to 3.9).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ZkMigration {
-    /// Never started, or finished.
+    /// No migration was started, or it has finished.
     #[default]
     Done,
-    /// Waiting for brokers (state 2, PRE_MIGRATION).
+    /// The migration is waiting for the brokers (state 2, PRE_MIGRATION).
     Waiting,
     /// Changes are also written to ZooKeeper (state 1, MIGRATION).
     Running,
 }
 
-/// See the module.
+/// The metadata of a cluster at one offset of the log. See [the module's documentation](self).
 #[derive(Clone, Debug, Default)]
 pub struct Image {
     features: Arc<Features>,
@@ -98,8 +103,8 @@ pub struct Image {
     registered_at: Arc<BTreeMap<NodeId, Offset>>,
     controllers: Arc<BTreeMap<NodeId, Controller>>,
     topics: Topics,
-    /// By topic and partition; see [`Self::is_blank`].
-    blank: OrderedMap<(Uuid, i32), Vec<Blank>>,
+    /// The blank replicas of each partition, by topic id and index; see [`Self::is_blank`].
+    blank: OrderedMap<(Uuid, i32), Vec<BlankReplica>>,
     configs: Configs,
     quotas: OrderedMap<QuotaEntity, QuotaValues>,
     next_producer_id: Option<i64>,
@@ -109,8 +114,13 @@ pub struct Image {
     transaction: Option<Arc<Transaction>>,
 }
 
-/// The broker of a blank replica, and the directory that has its data, unless the replica is new.
-type Blank = (i32, Option<Uuid>);
+/// A replica that got a new directory while its partition had no leader.
+#[derive(Clone, Copy, Debug)]
+struct BlankReplica {
+    broker: i32,
+    /// The directory that has the replica's data. `None` if the replica is new.
+    old_directory: Option<Uuid>,
+}
 
 /// An open metadata transaction (KIP-868).
 #[derive(Clone, Debug)]
@@ -121,25 +131,26 @@ struct Transaction {
     before: Image,
 }
 
-/// Stands for the topics of an image, without keeping their partitions in memory.
+/// Identifies the set of topics in an image, without keeping their partitions in memory.
 pub struct TopicSet(store::index::Index);
 
 impl TopicSet {
-    /// False once a topic was created or deleted, even if a later change has undone that.
+    /// Whether no topic was created or deleted between this set and `later`. A change counts even
+    /// if a later one has undone it.
     #[must_use]
     pub fn is_same(&self, later: &Self) -> bool {
         self.0.is_same(&later.0)
     }
 
-    /// The slots whose topic was created or deleted since, some of them twice. Both sets must be of
-    /// one process. See [`Image::topic_in_slot`].
+    /// The slots whose topic was created or deleted between this set and `later`, some of them
+    /// twice. Both sets must come from the same process. See [`Image::topic_in_slot`].
     pub fn changed_slots<'a>(&'a self, later: &'a Self) -> impl Iterator<Item = usize> {
         self.0.only_here(&later.0).chain(later.0.only_here(&self.0))
     }
 }
 
 impl Image {
-    /// Identifies the present topics.
+    /// The current set of topics, for a cheap comparison with a later image.
     #[must_use]
     pub fn topic_set(&self) -> TopicSet {
         TopicSet(self.topics.by_id.clone())
@@ -157,15 +168,16 @@ impl Image {
         &self.features
     }
 
-    /// The state of a migration from ZooKeeper. As in Kafka 4, snapshots leave it out, so images
-    /// that differ only in it are equal.
+    /// The state of a migration from ZooKeeper. As in Kafka 4, snapshots leave it out, so
+    /// comparisons of images ignore it.
     #[must_use]
     pub fn zk_migration(&self) -> ZkMigration {
         self.zk_migration
     }
 
     /// Whether a replayed record had tagged fields of a newer release. The image cannot keep them,
-    /// because it does not know how later records change them. Ignored by comparisons.
+    /// because it does not know how later records change them. Comparisons of images ignore this
+    /// flag.
     #[must_use]
     pub fn has_omitted_fields(&self) -> bool {
         self.has_omitted_fields
@@ -177,7 +189,7 @@ impl Image {
         &self.brokers
     }
 
-    /// A registered broker.
+    /// The registration of a broker, if it has one.
     #[must_use]
     pub fn broker(&self, id: NodeId) -> Option<&Broker> {
         self.brokers.get(&id).map(|broker| &**broker)
@@ -221,20 +233,21 @@ impl Image {
         self.topics.tallies.unpreferred
     }
 
-    /// The replicas of a broker, as if all reassignments had ended.
+    /// How many replicas a broker will have once all reassignments have ended.
     #[must_use]
     pub fn kept_replicas(&self, broker: i32) -> usize {
         self.topics.tallies.kept_replicas(broker)
     }
 
-    /// A digest of the topics. Their ids are random, so the sum needs no hash. Controllers compare
-    /// it, so all releases must compute the same value.
+    /// A digest of the set of topics: the sum of their ids, which are random and so need no hash.
+    /// Controllers compare it with each other, so all releases must compute the same value.
     #[must_use]
     pub const fn topic_id_sum(&self) -> i64 {
         self.topics.id_sum
     }
 
-    /// A topic keeps its slot, a small number, in all later images of this replay.
+    /// The topic in a slot, if the slot is used. A topic keeps its slot, a small number, in all
+    /// later images of this replay.
     #[must_use]
     pub fn topic_in_slot(&self, slot: usize) -> Option<TopicRef<'_>> {
         self.topics.slot(slot).map(|topic| self.view(topic))
@@ -246,7 +259,7 @@ impl Image {
         self.topics.find_name(name)
     }
 
-    /// All topics with their slots, in that order.
+    /// All topics with their slots, in the order of the slots.
     pub fn topics_in_slots(&self) -> impl Iterator<Item = (usize, TopicRef<'_>)> + Clone {
         let slots = self.topics.slot_range();
         slots.filter_map(|slot| Some((slot, self.topic_in_slot(slot)?)))
@@ -264,11 +277,11 @@ impl Image {
         self.topic_in_slot(self.topics.find_id(id)?)
     }
 
-    /// All topics in order of their names (sorts; O(n log n)).
+    /// All topics in the order of their names. This sorts them, which takes O(n log n).
     pub fn topics(&self) -> impl Iterator<Item = TopicRef<'_>> {
-        let mut all: Vec<_> = self.topics_unordered().collect();
-        all.sort_unstable_by_key(|topic| topic.name());
-        all.into_iter()
+        let mut topics: Vec<_> = self.topics_unordered().collect();
+        topics.sort_unstable_by_key(|topic| topic.name());
+        topics.into_iter()
     }
 
     /// All topics in an arbitrary order, which may differ between equal images.
@@ -286,19 +299,19 @@ impl Image {
         names
     }
 
-    /// The configuration of a resource; `None` if no key is set.
+    /// The dynamic configs of a resource; `None` if it has none.
     #[must_use]
     pub fn config(&self, resource: &ConfigResource) -> Option<&ConfigMap> {
         self.configs.get(resource.kind, &resource.name)
     }
 
-    /// The own configuration of one node; `None` if no key is set.
+    /// The dynamic configs of one node, without the cluster-wide defaults; `None` if it has none.
     #[must_use]
     pub fn node_config(&self, id: NodeId) -> Option<&ConfigMap> {
         self.configs.of_node(id)
     }
 
-    /// The configuration of a topic; `None` if no key is set.
+    /// The dynamic configs of a topic; `None` if it has none.
     #[must_use]
     pub fn topic_config(&self, topic: &str) -> Option<&ConfigMap> {
         self.configs.get(configs::TOPIC, topic)
@@ -350,8 +363,8 @@ impl Image {
         user: &'a str,
     ) -> impl Iterator<Item = (i8, &'a ScramCredential)> {
         let first = self.scram.locate(|(name, _)| name.as_str() < user);
-        let own = self.scram.iter_at(first);
-        own.map_while(move |((name, mechanism), credential)| {
+        let credentials = self.scram.iter_at(first);
+        credentials.map_while(move |((name, mechanism), credential)| {
             (name == user).then_some((*mechanism, credential))
         })
     }
@@ -383,6 +396,7 @@ impl Image {
         }
     }
 
+    /// Pairs a stored topic with the pools that its rows refer to.
     fn view<'a>(&'a self, topic: &'a rows::Topic) -> TopicRef<'a> {
         TopicRef {
             topic,
@@ -399,6 +413,7 @@ impl PartialEq for Image {
                 && self
                     .topics_unordered()
                     .all(|topic| other.topic_by_id(topic.id()) == Some(topic)));
+
         topics_equal
             && self.configs == other.configs
             && self.features == other.features

@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use super::store::ordered::OrderedMap;
 use crate::records::{ClientQuotaRecord, EntityData};
 
-/// The entity of a quota: type (`user`, `client-id`, `ip`) -> name, with `None` for the default
-/// entity of the type.
+/// The entity of a quota: a name for each entity type (`user`, `client-id`, `ip`). `None` stands
+/// for the default entity of the type.
 pub type QuotaEntity = BTreeMap<String, Option<String>>;
 
-/// Quota key -> value.
+/// The quotas of one entity, by key such as `producer_byte_rate`.
 pub type QuotaValues = BTreeMap<String, f64>;
 
 /// The values of an entity without quotas.
 pub(super) const NO_VALUES: &QuotaValues = &BTreeMap::new();
 
-/// The record that sets a quota, or removes it for `None`.
+/// The record that sets a quota, or removes it if `value` is `None`.
 #[must_use]
 pub fn quota_record(entity: &QuotaEntity, key: &str, value: Option<f64>) -> ClientQuotaRecord {
     let parts = entity.iter().map(|(kind, name)| EntityData {
@@ -32,24 +32,28 @@ pub fn quota_record(entity: &QuotaEntity, key: &str, value: Option<f64>) -> Clie
     }
 }
 
-/// Whether both have the same bits, so that NaN equals itself.
+/// Whether two quota values have the same bits, so that NaN equals itself.
 pub(super) fn same_value(a: &f64, b: &f64) -> bool {
     a.to_bits() == b.to_bits()
 }
 
-/// [`same_value`] for every key.
+/// Whether two entities have the same keys, each with the [`same_value`].
 pub(super) fn same_values(a: &QuotaValues, b: &QuotaValues) -> bool {
     a.len() == b.len()
         && a.iter()
             .zip(b)
-            .all(|((key, value), (other, wanted))| key == other && same_value(value, wanted))
+            .all(|((key, value), (other_key, other_value))| {
+                key == other_key && same_value(value, other_value)
+            })
 }
 
-/// [`same_values`] for every entity.
+/// Whether two images have the same entities, each with the [`same_values`].
 pub(super) fn same(
     a: &OrderedMap<QuotaEntity, QuotaValues>,
     b: &OrderedMap<QuotaEntity, QuotaValues>,
 ) -> bool {
-    let same = |((entity, values), (other, wanted))| entity == other && same_values(values, wanted);
-    a.is_same(b) || (a.len() == b.len() && a.iter().zip(b.iter()).all(same))
+    let is_same_entry = |((entity, values), (other_entity, other_values))| {
+        entity == other_entity && same_values(values, other_values)
+    };
+    a.is_same(b) || (a.len() == b.len() && a.iter().zip(b.iter()).all(is_same_entry))
 }

@@ -1,8 +1,8 @@
 //! Replays records: the only code that changes an image.
 //!
-//! The rules are those of Java's controller and image where they agree. An invalid record (an
-//! unknown topic id, an old broker epoch) is a [`ReplayFault`] and leaves the image unchanged. The
-//! caller must stop if the record is committed.
+//! The rules are those on which the Java controller and Kafka's metadata image agree. An invalid
+//! record, for example with an unknown topic id or an old broker epoch, is a [`ReplayFault`] and
+//! leaves the image unchanged. The caller must stop if the record is committed.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -30,18 +30,18 @@ use crate::types::{BrokerEpoch, NodeId, Offset, Timestamp};
 pub enum ReplayFault {
     /// A field has an invalid value.
     InvalidValue {
-        /// The record's name.
+        /// The name of the record's type.
         record: &'static str,
-        /// The field's name.
+        /// The name of the field.
         field: &'static str,
-        /// The value.
+        /// The invalid value.
         value: i64,
     },
     /// The epoch of a broker differs from its registration.
     BrokerEpochMismatch {
-        /// The broker.
+        /// The id of the broker.
         id: NodeId,
-        /// The epoch of its registration.
+        /// The epoch of the broker's registration.
         registered: BrokerEpoch,
         /// The epoch in the record.
         record: BrokerEpoch,
@@ -55,25 +55,25 @@ pub enum ReplayFault {
     },
     /// A feature or level is unknown to this release.
     FeatureLevelUnknown {
-        /// The feature.
+        /// The name of the feature.
         name: String,
-        /// The level.
+        /// The level that the record sets.
         level: i16,
     },
-    /// A listener without a name.
+    /// This node registers a listener without a name.
     ListenerUnnamed(NodeId),
     /// A transaction ends or aborts while none is open.
     NoTransaction,
     /// The next producer id is not larger than the current one.
     ProducerIdsNotRising {
-        /// The current one.
+        /// The next producer id in the image.
         known: i64,
-        /// The one in the record.
+        /// The next producer id in the record.
         record: i64,
     },
-    /// A topic with this id exists.
+    /// A topic with this id already exists.
     TopicIdTaken(Uuid),
-    /// A topic with this name exists.
+    /// A topic with this name already exists.
     TopicNameTaken(String),
     /// A transaction begins while the one from this offset is open.
     TransactionOpen(Offset),
@@ -154,7 +154,7 @@ impl Image {
     /// Replays the record at `offset` (for snapshots, the last offset that the snapshot contains).
     ///
     /// # Errors
-    /// If the record is invalid; the image is then unchanged.
+    /// The record is invalid for this image, which then stays unchanged.
     pub fn replay(&mut self, record: &Record, offset: Offset) -> Result<(), ReplayFault> {
         match record {
             Record::RegisterBroker(record) => self.register_broker(record, offset)?,
@@ -198,7 +198,9 @@ impl Image {
                 self.unregister_controller(NodeId(record.controller_id))?;
             }
         }
-        // The tagged fields of a NoOpRecord are kraftd's own records, and no state.
+
+        // The tagged fields of a NoOpRecord are kraftd-specific records, and not part of the
+        // metadata.
         self.has_omitted_fields |= record.has_unknown_tags() && !matches!(record, Record::NoOp(_));
         Ok(())
     }
@@ -215,8 +217,8 @@ impl Image {
             id,
             epoch: BrokerEpoch(record.broker_epoch),
             incarnation: record.incarnation_id,
-            endpoints: endpoints(id, "REGISTER_BROKER_RECORD", &record.end_points)?,
-            features: ranges(&record.features),
+            endpoints: checked_endpoints(id, "REGISTER_BROKER_RECORD", &record.end_points)?,
+            features: feature_ranges(&record.features),
             rack: record.rack.clone(),
             fenced: record.fenced,
             in_controlled_shutdown: record.in_controlled_shutdown,
@@ -224,6 +226,7 @@ impl Image {
             directories,
             cordoned: record.cordoned_log_dirs.clone(),
         };
+
         Arc::make_mut(&mut self.brokers).insert(id, Arc::new(broker));
         Arc::make_mut(&mut self.registered_at).insert(id, offset);
         Ok(())
@@ -250,6 +253,7 @@ impl Image {
         })
     }
 
+    /// Applies `change` to the registration of a broker, which must have this epoch.
     fn change_broker(
         &mut self,
         id: i32,
@@ -272,20 +276,23 @@ impl Image {
             field,
             value: i64::from(value),
         };
+
+        // In both fields, 0 means no change.
         let fenced = match record.fenced {
             0 => None,
             1 => Some(true),
             -1 => Some(false),
             other => return Err(invalid("fenced", other)),
         };
-        let shutting_down = match record.in_controlled_shutdown {
+        let begins_shutdown = match record.in_controlled_shutdown {
             0 => false,
             1 => true,
             other => return Err(invalid("inControlledShutdown", other)),
         };
+
         self.change_broker(record.broker_id, record.broker_epoch, |broker| {
             broker.fenced = fenced.unwrap_or(broker.fenced);
-            broker.in_controlled_shutdown |= shutting_down;
+            broker.in_controlled_shutdown |= begins_shutdown;
             if !record.log_dirs.is_empty() {
                 broker.directories.clone_from(&record.log_dirs);
                 sort_directories(&mut broker.directories);
@@ -305,8 +312,8 @@ impl Image {
             id,
             incarnation: record.incarnation_id,
             zk_migration_ready: record.zk_migration_ready,
-            endpoints: endpoints(id, "REGISTER_CONTROLLER_RECORD", &record.end_points)?,
-            features: ranges(&record.features),
+            endpoints: checked_endpoints(id, "REGISTER_CONTROLLER_RECORD", &record.end_points)?,
+            features: feature_ranges(&record.features),
         };
         Arc::make_mut(&mut self.controllers).insert(id, controller);
         Ok(())
@@ -320,41 +327,50 @@ impl Image {
         Ok(())
     }
 
-    /// The resource name is not checked: Java accepts broker ids in the digits of any script.
+    /// Sets or deletes a config. The resource name is not checked, because the Java controller
+    /// accepts broker ids in the digits of any script.
     fn set_config(&mut self, record: &ConfigRecord) {
-        let (kind, name) = (record.resource_type, record.resource_name.as_str());
-        let at = match kind {
+        let kind = record.resource_type;
+        let name = record.resource_name.as_str();
+        let topic_slot = match kind {
             configs::TOPIC => self.topics.find_name(name),
             _ => None,
         };
-        let topic = at.and_then(|at| self.topics.slot(at));
+
+        // An existing topic shares its name with the configs, and its copy of them saves a search.
+        let topic = topic_slot.and_then(|slot| self.topics.slot(slot));
         let resource = match topic {
             Some(topic) => (Arc::clone(&topic.name), topic.config.clone()),
             None => (Arc::from(name), self.configs.get(kind, name).cloned()),
         };
-        let map = (self.configs).set(kind, resource, &record.name, record.value.as_deref());
-        if let Some(at) = at {
-            self.topics.set_config(at, map);
+
+        let new_configs = (self.configs).set(kind, resource, &record.name, record.value.as_deref());
+        if let Some(slot) = topic_slot {
+            self.topics.set_config(slot, new_configs);
         }
     }
 
     fn set_feature(&mut self, record: &FeatureLevelRecord) -> Result<(), ReplayFault> {
-        let (name, level) = (&record.name, record.feature_level);
-        let unknown = || ReplayFault::FeatureLevelUnknown {
+        let name = &record.name;
+        let level = record.feature_level;
+        let unknown_level = || ReplayFault::FeatureLevelUnknown {
             name: name.clone(),
             level,
         };
+
         if name == METADATA_VERSION {
-            let version = MetadataVersion::from_level(level).ok_or_else(unknown)?;
+            let version = MetadataVersion::from_level(level).ok_or_else(unknown_level)?;
             Arc::make_mut(&mut self.features).metadata_version = Some(version);
             return Ok(());
         }
-        // Later records may depend on the unknown level.
-        if level != 0 && Feature::by_name(name).is_none_or(|known| known.at(level).is_none()) {
-            return Err(unknown());
+
+        // An unknown level is an error, because later records may depend on it.
+        if level != 0 && Feature::by_name(name).is_none_or(|feature| feature.at(level).is_none()) {
+            return Err(unknown_level());
         }
+
         if name == KRAFT_VERSION {
-            // Ignored, as in Java: the level is in control records.
+            // Kafka ignores this record too: kraft.version is stored in control records.
         } else if level == 0 {
             Arc::make_mut(&mut self.features).others.remove(name);
         } else {
@@ -490,7 +506,7 @@ impl Image {
     }
 }
 
-fn endpoints(
+fn checked_endpoints(
     id: NodeId,
     record: &'static str,
     endpoints: &[Endpoint],
@@ -505,10 +521,10 @@ fn endpoints(
     })
 }
 
-fn ranges(features: &[SupportedFeature]) -> BTreeMap<String, FeatureRange> {
-    let features = features.iter().map(|it| {
-        let range = (it.min_supported_version, it.max_supported_version);
-        (it.name.clone(), range)
+fn feature_ranges(features: &[SupportedFeature]) -> BTreeMap<String, FeatureRange> {
+    let features = features.iter().map(|feature| {
+        let range = (feature.min_supported_version, feature.max_supported_version);
+        (feature.name.clone(), range)
     });
     features.collect()
 }

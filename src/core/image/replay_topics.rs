@@ -13,16 +13,17 @@ use crate::records::{
 };
 use crate::types::ids;
 
-/// "No change" in the leader field of a change record.
+/// The value of `leader` in a PartitionChangeRecord that leaves the leader unchanged.
 const LEADER_UNCHANGED: i32 = -2;
-/// "No change" in the recovery field of a change record.
+/// The value of `leaderRecoveryState` in a PartitionChangeRecord that leaves it unchanged.
 const RECOVERY_UNCHANGED: i8 = -1;
 
 impl Image {
-    /// Speeds up the replay of many changes: in one short loop, their cache misses overlap.
+    /// Loads the index entries for the topics of these partition changes into the processor's
+    /// cache. That speeds up their replay, because the cache misses overlap in one short loop.
     pub fn preload(&self, records: &[VersionedRecord]) {
-        for it in records {
-            if let Record::PartitionChange(change) = &it.record {
+        for versioned in records {
+            if let Record::PartitionChange(change) = &versioned.record {
                 self.topics.preload_id(change.topic_id);
             }
         }
@@ -35,14 +36,16 @@ impl Image {
         if self.topics.find_id(record.topic_id).is_some() {
             return Err(ReplayFault::TopicIdTaken(record.topic_id));
         }
+
+        // The configs of a topic can precede its TopicRecord.
         let config = self.topic_config(&record.name).cloned();
         self.topics.add(&record.name, record.topic_id, config);
         Ok(())
     }
 
     pub(super) fn remove_topic(&mut self, id: Uuid) -> Result<(), ReplayFault> {
-        let at = self.topics.find_id(id);
-        let topic = at.and_then(|at| self.topics.remove(at));
+        let slot = self.topics.find_id(id);
+        let topic = slot.and_then(|slot| self.topics.remove(slot));
         let topic = topic.ok_or(ReplayFault::UnknownTopic(id))?;
         self.configs.remove_topic(&topic.name);
         self.topics.sweep_if_due();
@@ -50,21 +53,22 @@ impl Image {
     }
 
     pub(super) fn set_partition(&mut self, record: &PartitionRecord) -> Result<(), ReplayFault> {
-        let at = self.topics.find_id(record.topic_id);
-        let at = at.ok_or(ReplayFault::UnknownTopic(record.topic_id))?;
+        let slot = self.topics.find_id(record.topic_id);
+        let slot = slot.ok_or(ReplayFault::UnknownTopic(record.topic_id))?;
         let row = new_row(record, &mut self.topics.pools)?;
         self.topics.set_row(
-            at,
+            slot,
             record.partition_id.cast_unsigned(),
             row,
-            &named_by(record),
+            &broker_lists(record),
         );
         self.topics.sweep_if_due();
         Ok(())
     }
 
-    /// See [`super::replayer::Replayer::in_runs`]. Leaves each unusual or invalid record to
-    /// [`Self::replay`].
+    /// Replays the leading `records` that add the next partitions of one topic, and returns their
+    /// number. It stops at an unusual or invalid record, which is left to [`Self::replay`]. See
+    /// [`super::replayer::Replayer::in_runs`].
     pub(super) fn append_partitions<'a>(
         &mut self,
         records: impl Iterator<Item = &'a Record>,
@@ -74,21 +78,24 @@ impl Image {
             _ => None,
         });
         let mut records = records.peekable();
-        let Some(mut new) = records
+        let Some(mut new_rows) = records
             .peek()
             .and_then(|first| self.topics.new_rows(first.topic_id))
         else {
             return 0;
         };
+
         while let Some(record) = records.next()
-            && new.is_next(record.topic_id, record.partition_id)
+            && new_rows.is_next(record.topic_id, record.partition_id)
             && let Ok(row) = new_row(record, &mut self.topics.pools)
         {
-            let [replicas, isr, elr, leader] = named_by(record);
+            let [replicas, isr, elr, leader] = broker_lists(record);
+            // An ISR that equals the replicas adds no broker to the filters.
             let isr = if row.isr == AS_REPLICAS { &[] } else { isr };
-            new.push(row, &[replicas, isr, elr, leader]);
+            new_rows.push(row, &[replicas, isr, elr, leader]);
         }
-        let count = self.topics.append(&new);
+
+        let count = self.topics.append(&new_rows);
         self.topics.sweep_for_rows(count);
         count
     }
@@ -97,41 +104,45 @@ impl Image {
         &mut self,
         record: &PartitionChangeRecord,
     ) -> Result<(), ReplayFault> {
-        let at = self.topics.find_id(record.topic_id);
-        let at = at.ok_or(ReplayFault::UnknownTopic(record.topic_id))?;
-        let known = self.topics.slot(at);
-        let row = known.and_then(|topic| topic.row(record.partition_id));
-        let unknown = ReplayFault::UnknownPartition(record.topic_id, record.partition_id);
-        let row = *row.ok_or(unknown)?;
-        let row = merged(row, record, &mut self.topics.pools)?;
+        let slot = self.topics.find_id(record.topic_id);
+        let slot = slot.ok_or(ReplayFault::UnknownTopic(record.topic_id))?;
+        let topic = self.topics.slot(slot);
+        let row = topic.and_then(|topic| topic.row(record.partition_id));
+        let unknown_partition = ReplayFault::UnknownPartition(record.topic_id, record.partition_id);
+        let row = *row.ok_or(unknown_partition)?;
+        let row = changed_row(row, record, &mut self.topics.pools)?;
+
+        // The row keeps its old filter, so only the brokers in the record are added.
         let lists = [
             &record.replicas,
             &record.isr,
             &record.eligible_leader_replicas,
         ];
-        let [replicas, isr, elr] = lists.map(|it| it.as_deref().unwrap_or_default());
-        let named = [replicas, isr, elr, &[row.leader]];
+        let [replicas, isr, elr] = lists.map(|list| list.as_deref().unwrap_or_default());
+        let record_brokers = [replicas, isr, elr, &[row.leader]];
+
         // The row exists, so the index is not negative.
         let index = record.partition_id.cast_unsigned();
-        let blank = self.blanked_by(record);
-        self.topics.set_row(at, index, row, &named);
-        self.note_blank(record, blank);
+        let blanked = self.replicas_blanked_by(record);
+        self.topics.set_row(slot, index, row, &record_brokers);
+        self.update_blank_replicas(record, blanked);
         self.topics.sweep_if_due();
         Ok(())
     }
 
-    /// Clears the (last known) eligible replicas of one topic, or of all if `name` is empty. This
-    /// increments the partition epoch of partitions that had some.
+    /// Clears the ELR and the last known ELR in one topic, or in all topics if `name` is empty.
+    /// This increments the partition epoch of each partition that had either.
     pub(super) fn clear_elr(&mut self, name: &str) -> Result<(), ReplayFault> {
         let slots = if name.is_empty() {
             self.topics.tallies.with_elr.slots().collect()
         } else {
-            let at = self.topics.find_name(name);
-            let at = at.ok_or_else(|| ReplayFault::UnknownTopicName(name.to_owned()))?;
-            vec![at]
+            let slot = self.topics.find_name(name);
+            let slot = slot.ok_or_else(|| ReplayFault::UnknownTopicName(name.to_owned()))?;
+            vec![slot]
         };
-        for at in slots {
-            for (index, row) in rows_with_elr(&self.topics, at) {
+
+        for slot in slots {
+            for (index, row) in rows_with_elr(&self.topics, slot) {
                 let pools = &mut self.topics.pools;
                 let mut rest = *pools.rest.value(row.rest);
                 rest.elr = 0;
@@ -141,7 +152,7 @@ impl Image {
                     partition_epoch: row.partition_epoch.wrapping_add(1),
                     ..row
                 };
-                self.topics.set_row(at, index, cleared, &[]);
+                self.topics.set_row(slot, index, cleared, &[]);
             }
         }
         self.topics.sweep_if_due();
@@ -149,8 +160,8 @@ impl Image {
     }
 }
 
-/// The brokers for the filters.
-fn named_by(record: &PartitionRecord) -> [&[i32]; 4] {
+/// The lists of brokers that a partition record names, for the filters: replicas, ISR, ELR, leader.
+fn broker_lists(record: &PartitionRecord) -> [&[i32]; 4] {
     let elr = record
         .eligible_leader_replicas
         .as_deref()
@@ -163,7 +174,7 @@ fn named_by(record: &PartitionRecord) -> [&[i32]; 4] {
     ]
 }
 
-/// Adds nothing to `pools` for an invalid record.
+/// Builds the row for a partition record. An invalid record adds nothing to `pools`.
 fn new_row(record: &PartitionRecord, pools: &mut Pools) -> Result<PartitionRow, ReplayFault> {
     let invalid = |field, value: i64| ReplayFault::InvalidValue {
         record: "PARTITION_RECORD",
@@ -173,22 +184,24 @@ fn new_row(record: &PartitionRecord, pools: &mut Pools) -> Result<PartitionRow, 
     if record.partition_id < 0 {
         return Err(invalid("partitionId", i64::from(record.partition_id)));
     }
-    let recovering = recovering(record.leader_recovery_state).ok_or_else(|| {
+    let recovering = is_recovering(record.leader_recovery_state).ok_or_else(|| {
         invalid(
             "leaderRecoveryState",
             i64::from(record.leader_recovery_state),
         )
     })?;
     let directories = directories_for(&record.replicas, &record.directories)?;
+
+    // The record is valid, so its values can be interned.
     let elr = record.eligible_leader_replicas.as_deref().unwrap_or(&[]);
     let last_known_elr = record.last_known_elr.as_deref().unwrap_or(&[]);
-    let fields = [
+    let lists = [
         &*record.adding_replicas,
         &*record.removing_replicas,
         elr,
         last_known_elr,
     ];
-    let [adding, removing, elr_id, last_known_elr] = fields.map(|list| match list {
+    let [adding, removing, elr_id, last_known_elr] = lists.map(|list| match list {
         [] => 0,
         _ => pools.lists.intern(list),
     });
@@ -200,6 +213,7 @@ fn new_row(record: &PartitionRecord, pools: &mut Pools) -> Result<PartitionRow, 
         last_known_elr,
         recovering,
     };
+
     Ok(PartitionRow {
         replicas: pools.replicas.intern(&*record.replicas),
         isr: pools.intern_isr(&record.replicas, &record.isr),
@@ -213,7 +227,7 @@ fn new_row(record: &PartitionRecord, pools: &mut Pools) -> Result<PartitionRow, 
 
 /// Applies a change to a row. It increments the partition epoch, and the leader epoch if the record
 /// has a leader, even the same one.
-fn merged(
+fn changed_row(
     mut row: PartitionRow,
     record: &PartitionChangeRecord,
     pools: &mut Pools,
@@ -221,15 +235,19 @@ fn merged(
     let mut rest = *pools.rest.value(row.rest);
     let recovery = record.leader_recovery_state;
     if recovery != RECOVERY_UNCHANGED {
-        rest.recovering = recovering(recovery).ok_or_else(|| ReplayFault::InvalidValue {
+        rest.recovering = is_recovering(recovery).ok_or_else(|| ReplayFault::InvalidValue {
             record: "PARTITION_CHANGE_RECORD",
             field: "leaderRecoveryState",
             value: i64::from(recovery),
         })?;
     }
+
+    // The ISR and the directories are stored relative to the replicas, so new replicas require
+    // interning both again.
     if record.replicas.is_some() || record.directories.is_some() {
         let old = Partition { row: &row, pools };
-        let (old_replicas, old_directories) = (BrokerList::from(old.replicas()), old.directories());
+        let old_replicas = BrokerList::from(old.replicas());
+        let old_directories = old.directories();
         let old_isr = BrokerList::from(old.isr());
         let replicas = record.replicas.as_deref().unwrap_or(&old_replicas);
         let directories = record.directories.as_deref().unwrap_or(&old_directories);
@@ -241,16 +259,18 @@ fn merged(
         let replicas = BrokerList::from_slice(pools.replicas.value(row.replicas));
         row.isr = pools.intern_isr(&replicas, isr);
     }
-    let mut set = |field: &mut u32, list: &Option<Vec<i32>>| {
+
+    let mut update_list = |field: &mut u32, list: &Option<Vec<i32>>| {
         if let Some(list) = list {
             *field = pools.lists.intern(&**list);
         }
     };
-    set(&mut rest.adding, &record.adding_replicas);
-    set(&mut rest.removing, &record.removing_replicas);
-    set(&mut rest.elr, &record.eligible_leader_replicas);
-    set(&mut rest.last_known_elr, &record.last_known_elr);
+    update_list(&mut rest.adding, &record.adding_replicas);
+    update_list(&mut rest.removing, &record.removing_replicas);
+    update_list(&mut rest.elr, &record.eligible_leader_replicas);
+    update_list(&mut rest.last_known_elr, &record.last_known_elr);
     row.rest = pools.rest.intern(&rest);
+
     if record.leader != LEADER_UNCHANGED {
         row.leader = record.leader;
         row.leader_epoch = row.leader_epoch.wrapping_add(1);
@@ -259,7 +279,8 @@ fn merged(
     Ok(row)
 }
 
-fn recovering(state: i8) -> Option<bool> {
+/// Decodes a `leaderRecoveryState`. `None` for an invalid value.
+fn is_recovering(state: i8) -> Option<bool> {
     match state {
         0 => Some(false),
         1 => Some(true),
@@ -267,8 +288,8 @@ fn recovering(state: i8) -> Option<bool> {
     }
 }
 
-/// The directory of each replica. An empty list, or one with only "migrating", means "migrating"
-/// for every replica.
+/// The directory of each replica. A list that is empty or has only `DIR_MIGRATING` means
+/// `DIR_MIGRATING` for every replica.
 fn directories_for<'a>(
     replicas: &[i32],
     directories: &'a [Uuid],
@@ -285,8 +306,9 @@ fn directories_for<'a>(
     Ok(directories.into())
 }
 
-fn rows_with_elr(topics: &Topics, at: usize) -> Vec<(u32, PartitionRow)> {
-    let rows = topics.slot(at).into_iter().flat_map(|topic| topic.rows());
+/// The rows with an ELR or a last known ELR of the topic in `slot`, each with its partition index.
+fn rows_with_elr(topics: &Topics, slot: usize) -> Vec<(u32, PartitionRow)> {
+    let rows = topics.slot(slot).into_iter().flat_map(|topic| topic.rows());
     rows.filter(|(_, row)| topics.pools.rest.value(row.rest).has_elr())
         .map(|(id, row)| (id.0.cast_unsigned(), *row))
         .collect()

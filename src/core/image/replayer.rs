@@ -1,7 +1,7 @@
 //! Builds an image from records and batches. Every reader of the log or of a snapshot uses it.
 //!
-//! A reader selects what a bad record does ([`OnFault`]), and words the fault. It sees the records
-//! through a [`Visitor`], which cannot change the image.
+//! A reader selects what happens at a bad record ([`OnFault`]), and words the error for its user.
+//! It sees the records through a [`Visitor`], which cannot change the image.
 
 use std::fmt;
 
@@ -11,17 +11,18 @@ use crate::records::{DecodeError, Record};
 use crate::types::features::{METADATA_VERSION, MetadataVersion};
 use crate::types::{Offset, Timestamp};
 
-/// Limit of the reasons that are kept and logged.
+/// The limit of the reasons for skipped records that are kept and logged.
 const REASONS_MAX: usize = 5;
 
-/// What a [`BadRecord`] does. It never changes the image.
+/// What the replay does at a [`BadRecord`]. Such a record never changes the image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnFault {
-    /// The replay returns it as an error.
+    /// The replay returns the bad record as an error.
     Stop,
     /// The replay skips a feature level that this release does not know, and otherwise stops.
     SkipLevels,
-    /// The replay counts it in [`Incomplete`] and continues, so it never returns an error.
+    /// The replay counts the bad record in [`Incomplete`] and continues, so it never returns an
+    /// error.
     Skip,
 }
 
@@ -29,24 +30,25 @@ pub enum OnFault {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BadRecord {
     pub offset: Offset,
-    /// The name of its type, if it could be decoded.
+    /// The name of the record's type, if the record could be decoded.
     pub record: Option<&'static str>,
     pub cause: Cause,
 }
 
+/// Why a record cannot be replayed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cause {
     /// This release cannot decode the bytes.
     Unreadable(DecodeError),
-    /// The record does not fit the image.
+    /// The record is invalid for the image, for example because it names an unknown topic.
     Invalid(ReplayFault),
-    /// See [`Admission::Reject`].
+    /// The visitor has rejected the record for this reason ([`Admission::Reject`]).
     Rejected(String),
 }
 
 impl BadRecord {
-    /// Whether a later release has set this feature level. Such a record changes no broker and no
-    /// partition, so a diagnosis can continue without it.
+    /// Whether the record sets a feature level that only a later release knows. Such a record
+    /// changes no broker and no partition, so a diagnosis can continue without it.
     pub fn is_unknown_level(&self) -> bool {
         match &self.cause {
             Cause::Invalid(ReplayFault::FeatureLevelUnknown { name, level }) => {
@@ -56,7 +58,7 @@ impl BadRecord {
         }
     }
 
-    /// The text for a place that shows the offset by itself.
+    /// The error message without the offset, for output that shows the offset separately.
     pub fn without_offset(&self) -> String {
         match self.record {
             Some(name) => format!("{name}: {}", self.cause),
@@ -84,12 +86,14 @@ impl fmt::Display for Cause {
     }
 }
 
-/// An image lacks records that this release cannot apply.
+/// The records that an image lacks, because this release cannot apply them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Incomplete {
+    /// The offset of the first skipped record.
     pub first_offset: Offset,
+    /// How many records were skipped.
     pub skipped: u64,
-    /// Those of them that set an unknown feature level.
+    /// How many of the skipped records set an unknown feature level.
     pub levels: u64,
     /// Why the first records were skipped.
     pub reasons: Vec<String>,
@@ -108,26 +112,26 @@ pub enum Admission {
     Replay,
     /// The reader does not need the record.
     Ignore,
-    /// The record is bad for this reader, for this reason.
+    /// The reader treats the record as a [`BadRecord`], for this reason.
     Reject(String),
 }
 
 /// The part of a replay that differs between readers. `()` replays everything.
 pub trait Visitor {
-    /// False ignores a record of a batch before it is decoded.
+    /// Whether the reader needs this record of a batch. If not, the record is not even decoded.
     fn wants(&self, _raw: &RawRecord) -> bool {
         true
     }
 
-    /// Gets the image without the record.
+    /// Decides whether to replay a record. `image` is the state before the record.
     fn before(&mut self, _image: &Image, _record: &Record, _offset: Offset) -> Admission {
         Admission::Replay
     }
 
-    /// Gets the image with the record, if that was replayed.
+    /// Called after a record was replayed, with the image that contains it.
     fn after(&mut self, _image: &Image, _record: &Record, _offset: Offset) {}
 
-    /// Gets a record that [`OnFault::Skip`] skips, and returns the reason for [`Incomplete`].
+    /// Called for a bad record that the replay skips. Returns the reason to keep in [`Incomplete`].
     fn skip(&mut self, bad: &BadRecord) -> String {
         bad.to_string()
     }
@@ -146,12 +150,12 @@ pub struct Replayer {
 }
 
 impl Replayer {
-    /// Begins at the start of the log.
+    /// Creates a replayer with an empty image, at the start of the log.
     pub fn empty(on_fault: OnFault) -> Self {
         Self::new(Image::empty(), Offset::ZERO, on_fault)
     }
 
-    /// Continues after `image`, which has the records below `end`.
+    /// Creates a replayer that continues after `image`, which has the records below `end`.
     pub const fn new(image: Image, end: Offset, on_fault: OnFault) -> Self {
         Self {
             image,
@@ -162,7 +166,7 @@ impl Replayer {
         }
     }
 
-    /// Adds the time of the first image, and the records that it lacks.
+    /// Sets the timestamp of the initial image, and the records that it already lacks.
     #[must_use]
     pub fn with_past(self, time: Timestamp, incomplete: Option<Incomplete>) -> Self {
         Self {
@@ -172,7 +176,7 @@ impl Replayer {
         }
     }
 
-    /// With the changes of an open transaction.
+    /// The image of the replayed records, including those of an open transaction.
     pub const fn image(&self) -> &Image {
         &self.image
     }
@@ -181,12 +185,12 @@ impl Replayer {
         self.image
     }
 
-    /// End of the replayed records, exclusive.
+    /// The end offset of the replayed records, exclusive.
     pub const fn end(&self) -> Offset {
         self.end
     }
 
-    /// Timestamp of the last batch; 0 without one.
+    /// The timestamp of the last replayed batch, or 0 if there is none.
     pub const fn time(&self) -> Timestamp {
         self.time
     }
@@ -195,20 +199,22 @@ impl Replayer {
         self.incomplete.as_ref()
     }
 
-    /// Replays a batch of the log. A control batch only moves the position.
+    /// Replays a batch of the log. A control batch only advances the end offset and the timestamp.
     pub fn batch(&mut self, batch: &Batch, visitor: &mut impl Visitor) -> Result<(), BadRecord> {
-        self.records_of(batch, visitor)?;
+        self.replay_records_of(batch, visitor)?;
         self.advance(batch.end_offset(), batch.max_timestamp());
         Ok(())
     }
 
-    /// Replays one record. Those of a snapshot have the last offset that the snapshot contains.
+    /// Replays one record. For a record of a snapshot, `offset` is the last offset that the
+    /// snapshot contains.
     pub fn record(&mut self, record: &Record, offset: Offset) -> Result<(), BadRecord> {
         self.visit(Ok(record), offset, &mut ())
     }
 
-    /// Replays the partitions that continue a known topic together, and passes each other item to
-    /// `replay_one`. Most records of a snapshot take the first way, which is faster.
+    /// Replays `items` in order. Consecutive new partitions of one topic are replayed together,
+    /// which is faster and covers most records of a snapshot. Every other item goes to
+    /// `replay_one`.
     pub fn in_runs<T, E>(
         &mut self,
         mut items: &[T],
@@ -217,14 +223,15 @@ impl Replayer {
     ) -> Result<(), E> {
         while let [first, later @ ..] = items {
             replay_one(self, first)?;
-            items = &later[self.new_partitions(later.iter().map_while(&record_of))..];
+            let replayed_count = self.replay_new_partitions(later.iter().map_while(&record_of));
+            items = &later[replayed_count..];
         }
         Ok(())
     }
 
-    /// Replays the first of `records`, as far as they are the next partitions of one topic, and
-    /// returns their number.
-    fn new_partitions<'a>(
+    /// Replays the leading `records` that add the next partitions of one topic, and returns their
+    /// number.
+    fn replay_new_partitions<'a>(
         &mut self,
         records: impl Iterator<Item = (&'a Record, Offset)> + Clone,
     ) -> usize {
@@ -237,7 +244,8 @@ impl Replayer {
         count
     }
 
-    /// [`Self::record`] with a visitor, for a record or the reason why it could not be decoded.
+    /// Like [`Self::record`], but with a visitor. `decoded` is the record, or the reason why it
+    /// could not be decoded.
     pub fn visit(
         &mut self,
         decoded: Result<&Record, &DecodeError>,
@@ -249,38 +257,46 @@ impl Replayer {
             Err(why) => Err(Cause::Unreadable(why.clone())),
         };
         let Err(cause) = applied else { return Ok(()) };
-        let bad = BadRecord {
+
+        let bad_record = BadRecord {
             offset,
             record: decoded.ok().map(Record::name),
             cause,
         };
         if self.on_fault == OnFault::Stop
-            || (self.on_fault == OnFault::SkipLevels && !bad.is_unknown_level())
+            || (self.on_fault == OnFault::SkipLevels && !bad_record.is_unknown_level())
         {
-            return Err(bad);
+            return Err(bad_record);
         }
-        self.count_skipped(offset, visitor.skip(&bad));
-        if let Some(known) = &mut self.incomplete {
-            known.levels += u64::from(bad.is_unknown_level());
+
+        self.count_skipped(offset, visitor.skip(&bad_record));
+        if let Some(incomplete) = &mut self.incomplete {
+            incomplete.levels += u64::from(bad_record.is_unknown_level());
         }
         Ok(())
     }
 
-    /// Moves to the end of a batch that has no further metadata records.
+    /// Advances to `end`, the end of a batch that has no further metadata records.
     pub const fn advance(&mut self, end: Offset, time: Timestamp) {
-        (self.end, self.time) = (end, time);
+        self.end = end;
+        self.time = time;
     }
 
-    fn records_of(&mut self, batch: &Batch, visitor: &mut impl Visitor) -> Result<(), BadRecord> {
+    fn replay_records_of(
+        &mut self,
+        batch: &Batch,
+        visitor: &mut impl Visitor,
+    ) -> Result<(), BadRecord> {
         if batch.is_control() {
             return Ok(());
         }
+
         for (offset, raw) in batch.numbered_records() {
-            if raw.as_ref().is_ok_and(|it| !visitor.wants(it)) {
+            if raw.as_ref().is_ok_and(|raw| !visitor.wants(raw)) {
                 continue;
             }
-            let decoded = raw.and_then(|it| it.decode());
-            let record = decoded.as_ref().map(|it| &it.record);
+            let decoded = raw.and_then(|raw| raw.decode());
+            let record = decoded.as_ref().map(|versioned| &versioned.record);
             self.visit(record, offset, visitor)?;
         }
         Ok(())
@@ -305,15 +321,15 @@ impl Replayer {
     }
 
     fn count_skipped(&mut self, offset: Offset, reason: String) {
-        let known = self.incomplete.get_or_insert_with(|| Incomplete {
+        let incomplete = self.incomplete.get_or_insert_with(|| Incomplete {
             first_offset: offset,
             skipped: 0,
             levels: 0,
             reasons: Vec::new(),
         });
-        known.skipped += 1;
-        if known.reasons.len() < REASONS_MAX {
-            known.reasons.push(reason);
+        incomplete.skipped += 1;
+        if incomplete.reasons.len() < REASONS_MAX {
+            incomplete.reasons.push(reason);
         }
     }
 }

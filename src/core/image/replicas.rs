@@ -5,12 +5,12 @@ use crate::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED};
 use crate::types::{NodeId, Uuid};
 
 impl Image {
-    /// The directory of a new replica on `broker` (KIP-858): its only one, else "not assigned";
-    /// "migrating" when the broker names no directories.
+    /// The directory of a new replica on `broker` (KIP-858). It is the broker's directory if it has
+    /// exactly one, `DIR_MIGRATING` if it has registered none, and otherwise `DIR_UNASSIGNED`.
     #[must_use]
     pub fn default_directory(&self, broker: i32) -> Uuid {
         let broker = self.broker(NodeId(broker));
-        match broker.map(|it| it.directories.as_slice()) {
+        match broker.map(|broker| broker.directories.as_slice()) {
             Some([]) => DIR_MIGRATING,
             Some([only]) => *only,
             _ => DIR_UNASSIGNED,
@@ -22,7 +22,9 @@ impl Image {
     pub fn has_online_replica(&self, partition: Partition<'_>, broker: i32) -> bool {
         let directory = partition.directory_of(broker);
         let broker = self.broker(NodeId(broker));
-        broker.is_some_and(|it| directory.is_some_and(|id| it.has_online_dir(id)))
+        broker.is_some_and(|broker| {
+            directory.is_some_and(|directory| broker.has_online_dir(directory))
+        })
     }
 
     /// Whether `broker` may lead the partition: it is active and its replica is online.

@@ -1,4 +1,4 @@
-//! One topic with its partitions: 28-byte rows with the ids of interned lists.
+//! The storage of a topic. Each partition is a row of 28 bytes with the ids of interned lists.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,16 +13,16 @@ use super::store::intern::Pool;
 use super::store::table::Table;
 use crate::types::{NodeId, PartitionId};
 
-/// One partition. A million rows take 28 MB.
+/// The stored state of one partition. A million rows take 28 MB.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PartitionRow {
-    /// In [`Pools::replicas`].
+    /// The id of the list of replicas in [`Pools::replicas`].
     pub(super) replicas: u32,
-    /// In [`Pools::lists`], or [`AS_REPLICAS`].
+    /// The id of the ISR in [`Pools::lists`], or [`AS_REPLICAS`].
     pub(super) isr: u32,
-    /// In [`Pools::rest`].
+    /// The id of the remaining fields in [`Pools::rest`].
     pub(super) rest: u32,
-    /// Has every broker that the row names.
+    /// A filter that contains every replica, ISR or ELR member and the leader of the partition.
     pub(super) brokers: BrokerBits<1>,
     pub(super) leader: i32,
     pub(super) leader_epoch: i32,
@@ -31,13 +31,14 @@ pub(super) struct PartitionRow {
 
 const _: () = assert!(size_of::<PartitionRow>() == 28);
 
-/// The ISR equals the list of replicas.
+/// The value of [`PartitionRow::isr`] for an ISR that equals the list of replicas.
 pub(super) const AS_REPLICAS: u32 = u32::MAX;
 
-/// The fields of a partition that have few different values. The lists are in [`Pools::lists`].
+/// The fields of a partition that have few different values, and are therefore interned together.
+/// Its lists of brokers are ids in [`Pools::lists`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Rest {
-    /// In [`Pools::directories`].
+    /// The id of the replicas' directories in [`Pools::directories`].
     pub(super) directories: u32,
     pub(super) adding: u32,
     pub(super) removing: u32,
@@ -47,7 +48,7 @@ pub(super) struct Rest {
 }
 
 impl Rest {
-    /// The ids of all lists.
+    /// The ids of all four lists of brokers.
     pub(super) const fn lists(self) -> [u32; 4] {
         [self.adding, self.removing, self.elr, self.last_known_elr]
     }
@@ -67,11 +68,13 @@ impl From<&Self> for Rest {
 /// Broker ids. Up to four are stored inline, which makes lookups in a large pool faster.
 pub(super) type BrokerList = SmallVec<[i32; 4]>;
 
-/// The values of the ids in partition rows. Id 0 is the empty value.
+/// The interned values that partition rows refer to by id. In each pool, id 0 is the empty value.
 #[derive(Clone, Debug)]
 pub(super) struct Pools {
-    /// With many brokers this pool is large, so fencing does not change and copy it.
+    /// The lists of replicas. With many brokers this pool is large. It is separate from `lists`, so
+    /// that a fencing does not change and copy it.
     pub(super) replicas: Pool<BrokerList>,
+    /// The other lists of brokers: ISRs, ELRs, and the replicas that reassignments add or remove.
     pub(super) lists: Pool<BrokerList>,
     pub(super) directories: Pool<Places>,
     pub(super) known_directories: KnownDirectories,
@@ -92,7 +95,7 @@ impl Default for Pools {
 }
 
 impl Pools {
-    /// Whether a row that is valid with these pools means the same with `other`.
+    /// Whether every row that is valid with these pools has the same meaning with `other`.
     pub(super) fn is_prefix_of(&self, other: &Self) -> bool {
         self.replicas.is_prefix_of(&other.replicas)
             && self.lists.is_prefix_of(&other.lists)
@@ -101,7 +104,7 @@ impl Pools {
             && self.known_directories == other.known_directories
     }
 
-    /// The id of the directories of these replicas.
+    /// Interns the directories of these replicas, and returns the id of the list.
     pub(super) fn intern_directories(&mut self, replicas: &[i32], directories: &[Uuid]) -> u32 {
         let mut places = Places::new();
         for (broker, id) in replicas.iter().zip(directories) {
@@ -110,14 +113,17 @@ impl Pools {
         self.directories.intern(&*places)
     }
 
+    /// Interns an ISR and returns its id, or [`AS_REPLICAS`] if it equals the replicas.
     pub(super) fn intern_isr(&mut self, replicas: &[i32], isr: &[i32]) -> u32 {
-        match isr.iter().eq(replicas) {
-            true => AS_REPLICAS,
-            false => self.lists.intern(isr),
+        if isr.iter().eq(replicas) {
+            AS_REPLICAS
+        } else {
+            self.lists.intern(isr)
         }
     }
 
-    /// A list of [`Rest`], which is mostly empty.
+    /// The list of brokers with this id. The lists of [`Rest`] are usually empty, which needs no
+    /// lookup.
     #[inline]
     pub(super) fn list(&self, id: u32) -> &[i32] {
         if id == 0 { &[] } else { self.lists.value(id) }
@@ -125,8 +131,8 @@ impl Pools {
 
     /// Whether the first replica is not the leader.
     pub(super) fn is_unpreferred(&self, row: &PartitionRow) -> bool {
-        let first = self.replicas.value(row.replicas).first().copied();
-        first.unwrap_or(NodeId::NONE.0) != row.leader
+        let preferred_leader = self.replicas.value(row.replicas).first().copied();
+        preferred_leader.unwrap_or(NodeId::NONE.0) != row.leader
     }
 }
 
@@ -135,12 +141,12 @@ impl Pools {
 pub(super) struct Topic {
     pub(super) id: Uuid,
     pub(super) name: Arc<str>,
-    /// A copy of the topic's entry in the configurations, which saves a search by name.
+    /// A copy of the topic's entry in the image's configs, which saves a search by name.
     pub(super) config: Option<ConfigMap>,
-    /// The partitions from 0 to the first gap.
+    /// The partitions from index 0 up to the first missing index.
     pub(super) dense: Table<PartitionRow>,
-    /// The partitions after a gap: records may come in any order, and a huge index in a record must
-    /// not allocate a huge table.
+    /// The partitions after the first missing index. Records may come in any order, and a huge
+    /// index in a record must not allocate a huge table.
     pub(super) sparse: Option<Arc<BTreeMap<i32, PartitionRow>>>,
 }
 
@@ -168,59 +174,70 @@ impl Topic {
     /// The rows in order of their index.
     #[inline]
     pub(super) fn rows(&self) -> impl Iterator<Item = (PartitionId, &PartitionRow)> + Clone {
-        let (mut next, mut run) = (0, self.first_rows());
+        let mut next_index = 0;
+        let mut run = self.first_rows();
         std::iter::from_fn(move || {
             if run.is_empty() {
-                (next, run) = self.run_from(next)?;
+                (next_index, run) = self.run_from(next_index)?;
             }
             let row = run.split_off_first()?;
-            next += 1;
-            Some((PartitionId((next - 1) as i32), row))
+            next_index += 1;
+            Some((PartitionId((next_index - 1) as i32), row))
         })
     }
 
-    /// The rows that lie side by side with the first one: all rows of a small topic.
+    /// The rows of the first contiguous chunk, which are all rows of a small topic.
     #[inline]
     pub(super) fn first_rows(&self) -> &[PartitionRow] {
         self.dense.run_from(0).unwrap_or_default()
     }
 
-    /// The first rows from an index on that lie side by side, with the index of the first of them.
+    /// The next contiguous rows at or after `index`, with the partition index of the first of them.
     #[inline]
     pub(super) fn run_from(&self, index: usize) -> Option<(usize, &[PartitionRow])> {
         if let Some(run) = self.dense.run_from(index) {
             return Some((index, run));
         }
-        let mut later = self.sparse.as_ref()?.range(i32::try_from(index).ok()?..);
-        let (index, row) = later.next()?;
+        let mut later_rows = self.sparse.as_ref()?.range(i32::try_from(index).ok()?..);
+        let (index, row) = later_rows.next()?;
         Some((*index as usize, std::slice::from_ref(row)))
     }
 
-    /// The indexes of all rows in unshared memory, in any order and possibly twice.
+    /// The indexes of all rows whose memory `self` and `other` do not share, in any order and
+    /// possibly twice.
     pub(super) fn differing<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = i32> + 'a {
-        let shared = match (&self.sparse, &other.sparse) {
+        let is_sparse_shared = match (&self.sparse, &other.sparse) {
             (None, None) => true,
             (Some(ours), Some(theirs)) => Arc::ptr_eq(ours, theirs),
             (Some(_), None) | (None, Some(_)) => false,
         };
-        let sparse = [&self.sparse, &other.sparse];
-        let sparse = sparse.into_iter().filter(move |_| !shared).flatten();
-        let dense = self.dense.differing(&other.dense);
-        dense
-            .map(|at| at as i32)
-            .chain(sparse.flat_map(|rows| rows.keys().copied()))
+        let unshared_sparse = if is_sparse_shared {
+            [None, None]
+        } else {
+            [self.sparse.as_ref(), other.sparse.as_ref()]
+        };
+        let sparse_indexes = unshared_sparse
+            .into_iter()
+            .flatten()
+            .flat_map(|rows| rows.keys().copied());
+
+        let dense_indexes = self.dense.differing(&other.dense);
+        dense_indexes
+            .map(|index| index as i32)
+            .chain(sparse_indexes)
     }
 
     /// Sets a row and returns the old one.
     pub(super) fn set_row(&mut self, index: u32, row: PartitionRow) -> Option<PartitionRow> {
-        if let Some(known) = self.dense.get_mut(index as usize) {
-            return Some(std::mem::replace(known, row));
+        if let Some(old_row) = self.dense.get_mut(index as usize) {
+            return Some(std::mem::replace(old_row, row));
         }
-        let number = index.cast_signed();
+
         if index as usize > self.dense.len() {
             let sparse = self.sparse.get_or_insert_default();
-            return Arc::make_mut(sparse).insert(number, row);
+            return Arc::make_mut(sparse).insert(index.cast_signed(), row);
         }
+
         self.dense.push(row);
         self.close_gap();
         None
@@ -231,11 +248,12 @@ impl Topic {
         let Some(sparse) = &mut self.sparse else {
             return;
         };
-        while let Ok(next) = i32::try_from(self.dense.len()) {
-            let Some(row) = sparse.get(&next).copied() else {
+
+        while let Ok(next_index) = i32::try_from(self.dense.len()) {
+            let Some(row) = sparse.get(&next_index).copied() else {
                 break;
             };
-            Arc::make_mut(sparse).remove(&next);
+            Arc::make_mut(sparse).remove(&next_index);
             self.dense.push(row);
         }
         if sparse.is_empty() {

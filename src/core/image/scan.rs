@@ -1,7 +1,7 @@
 //! Scans of all partitions.
 //!
-//! A scan for a broker skips most other topics and rows by their filters. The results are in the
-//! order of [`Image::topics_unordered`], and by index in a topic.
+//! A scan for a broker uses the Bloom filters to skip most topics and rows without that broker. The
+//! results are in the order of [`Image::topics_unordered`], and by index within a topic.
 
 use std::collections::BTreeSet;
 use std::hint::black_box;
@@ -11,7 +11,7 @@ use smallvec::SmallVec;
 use uuid::Uuid;
 
 use super::rows::{PartitionRow, Topic};
-use super::tallies::Marked;
+use super::tallies::CountsBySlot;
 use super::topics::Topics;
 use super::{Image, Partition, TopicRef};
 use crate::types::{NodeId, PartitionId};
@@ -24,7 +24,7 @@ pub struct FoundPartition<'a> {
     pub state: Partition<'a>,
 }
 
-/// Names a partition in any image.
+/// Identifies a partition independently of an image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionKey {
     pub topic_id: Uuid,
@@ -65,18 +65,19 @@ pub struct ScanPosition {
     index: i32,
 }
 
-/// The rows that a scan looks at.
+/// Selects the rows that a scan looks at, without reading their lists.
 #[derive(Clone, Copy)]
-enum Among {
+enum RowFilter {
     All,
-    /// Those that may name the broker as leader, replica or eligible.
+    /// The rows that may have this broker as their leader, as a replica or in their ELR.
     Naming(NodeId),
+    /// The rows with this leader.
     LedBy(NodeId),
 }
 
-impl Among {
+impl RowFilter {
     #[inline]
-    fn has(self, row: &PartitionRow) -> bool {
+    fn admits(self, row: &PartitionRow) -> bool {
         match self {
             Self::All => true,
             Self::Naming(id) => row.brokers.may_contain(id.0),
@@ -85,47 +86,58 @@ impl Among {
     }
 }
 
-/// So many topics are loaded together.
-const GROUP: usize = 32;
+/// How many topics a scan loads into the processor's cache at a time.
+const TOPICS_PER_GROUP: usize = 32;
 
-/// The rows of some slots.
+/// An iterator over the partitions in a range of slots that pass a [`RowFilter`].
 struct Scan<'a> {
     topics: &'a Topics,
-    among: Among,
+    row_filter: RowFilter,
+    /// The slots that are not loaded yet.
     slots: Range<usize>,
-    /// The loaded topics with their slots. The current one is the last.
+    /// The loaded topics with their slots, in reverse order: the current topic is the last.
     group: Vec<(usize, &'a Topic)>,
-    /// The next row to look at, if the current topic has this slot.
-    next: (usize, usize),
+    /// The slot to which `next_index` applies. The scan of any other topic begins at index 0.
+    current_slot: usize,
+    /// The index of the next partition to look at in `current_slot`.
+    next_index: usize,
 }
 
 impl Scan<'_> {
-    /// A scan mostly waits for memory. Each short loop here lets the cache misses of a whole group
-    /// overlap: those of the topics, of their rows, and of the lists of replicas.
+    /// Loads the next topics that may have matching rows. A scan mostly waits for memory, so each
+    /// short loop here lets the cache misses of a whole group overlap: those of the topics, of
+    /// their rows, and of the lists of replicas.
     fn load_group(&mut self) {
-        let (topics, among) = (self.topics, self.among);
-        let slots = std::iter::from_fn(|| match among {
-            Among::All => self.slots.next(),
-            Among::Naming(id) => topics.named.next(&mut self.slots, id.0),
-            Among::LedBy(id) => topics.leaders.next(&mut self.slots, id.0),
+        let topics = self.topics;
+        let row_filter = self.row_filter;
+        let slots = std::iter::from_fn(|| match row_filter {
+            RowFilter::All => self.slots.next(),
+            RowFilter::Naming(id) => topics.named.next(&mut self.slots, id.0),
+            RowFilter::LedBy(id) => topics.leaders.next(&mut self.slots, id.0),
         });
-        let slots: SmallVec<[usize; GROUP]> = slots.take(GROUP).collect();
-        let used = slots.iter().filter_map(|at| Some((*at, topics.slot(*at)?)));
-        self.group.extend(used.rev());
-        if matches!(among, Among::All) {
+        let slots: SmallVec<[usize; TOPICS_PER_GROUP]> = slots.take(TOPICS_PER_GROUP).collect();
+        let used_slots = slots
+            .iter()
+            .filter_map(|slot| Some((*slot, topics.slot(*slot)?)));
+        self.group.extend(used_slots.rev());
+        if matches!(row_filter, RowFilter::All) {
             return;
         }
+
+        // Two rows fit into a cache line, so reading every second row loads them all.
         for (_, topic) in &self.group {
             for pair in topic.first_rows().chunks(2) {
                 black_box(pair[0].leader);
             }
         }
-        let first = |it: &(usize, &Topic)| {
-            let mut rows = it.1.first_rows().iter();
-            Some(rows.find(|row| among.has(row))?.replicas)
+
+        let first_replica_list = |(_, topic): &(usize, &Topic)| {
+            let mut rows = topic.first_rows().iter();
+            Some(rows.find(|row| row_filter.admits(row))?.replicas)
         };
-        let lists: SmallVec<[u32; GROUP]> = self.group.iter().filter_map(first).collect();
-        for id in &lists {
+        let list_ids: SmallVec<[u32; TOPICS_PER_GROUP]> =
+            self.group.iter().filter_map(first_replica_list).collect();
+        for id in &list_ids {
             black_box(topics.pools.replicas.value(*id).len());
         }
     }
@@ -140,75 +152,83 @@ impl<'a> Iterator for Scan<'a> {
             while self.group.is_empty() && !self.slots.is_empty() {
                 self.load_group();
             }
+
             let (slot, topic) = *self.group.last()?;
-            let from = if self.next.0 == slot { self.next.1 } else { 0 };
-            let Some((first, run)) = topic.run_from(from) else {
+            let from = if self.current_slot == slot {
+                self.next_index
+            } else {
+                0
+            };
+            let Some((first_index, run)) = topic.run_from(from) else {
                 self.group.pop();
                 continue;
             };
-            let found = run.iter().position(|row| self.among.has(row));
-            self.next = (slot, first + found.map_or(run.len(), |at| at + 1));
-            if let Some(at) = found {
-                let (index, row, pools) = ((first + at) as i32, &run[at], &self.topics.pools);
-                let (topic, partition) = (TopicRef { topic, pools }, Partition { row, pools });
-                let position = ScanPosition { slot, index };
-                return Some((
-                    position,
-                    FoundPartition {
-                        topic,
-                        index: PartitionId(index),
-                        state: partition,
-                    },
-                ));
+
+            let match_in_run = run.iter().position(|row| self.row_filter.admits(row));
+            self.current_slot = slot;
+            self.next_index = first_index + match_in_run.map_or(run.len(), |position| position + 1);
+            if let Some(position) = match_in_run {
+                let index = (first_index + position) as i32;
+                let row = &run[position];
+                let pools = &self.topics.pools;
+                let partition = FoundPartition {
+                    topic: TopicRef { topic, pools },
+                    index: PartitionId(index),
+                    state: Partition { row, pools },
+                };
+                return Some((ScanPosition { slot, index }, partition));
             }
         }
     }
 }
 
 impl Image {
-    /// Calls `visit` for each `wanted` partition from a position on, until it returns false or
-    /// `max` partitions were checked. Returns the position to continue from, `None` at the end.
+    /// Calls `visit` for each partition from a position on that passes `is_wanted`, until `visit`
+    /// returns false or `max` partitions were checked. Returns the position to continue from, or
+    /// `None` at the end.
     pub fn walk<'a>(
         &'a self,
         from: ScanPosition,
         max: usize,
-        wanted: impl Fn(Partition<'a>) -> bool,
+        is_wanted: impl Fn(Partition<'a>) -> bool,
         mut visit: impl FnMut(FoundPartition<'a>) -> bool,
     ) -> Option<ScanPosition> {
         let pools = &self.topics.pools;
-        let mut count = 0;
+        let mut checked_count = 0;
         for slot in from.slot..self.topics.slot_range().end {
             let Some(topic) = self.topics.slot(slot) else {
                 continue;
             };
-            let first = if slot == from.slot { from.index } else { 0 };
-            let rows = topic.rows().skip_while(|(id, _)| id.0 < first);
+
+            let first_index = if slot == from.slot { from.index } else { 0 };
+            let rows = topic.rows().skip_while(|(id, _)| id.0 < first_index);
             for (id, row) in rows {
-                let next = ScanPosition {
+                let next_position = ScanPosition {
                     slot,
                     index: id.0.saturating_add(1),
                 };
                 let partition = Partition { row, pools };
                 let topic = TopicRef { topic, pools };
-                if wanted(partition)
+                if is_wanted(partition)
                     && !visit(FoundPartition {
                         topic,
                         index: id,
                         state: partition,
                     })
                 {
-                    return Some(next);
+                    return Some(next_position);
                 }
-                count += 1;
-                if count >= max {
-                    return Some(next);
+
+                checked_count += 1;
+                if checked_count >= max {
+                    return Some(next_position);
                 }
             }
         }
         None
     }
 
-    /// One partition.
+    /// The partition with this topic id and index.
     #[must_use]
     pub fn partition(&self, topic: Uuid, index: PartitionId) -> Option<FoundPartition<'_>> {
         let topic = self.topic_by_id(topic)?;
@@ -219,7 +239,7 @@ impl Image {
         })
     }
 
-    /// The same by its key.
+    /// The partition with this key.
     #[must_use]
     pub fn find(&self, key: PartitionKey) -> Option<FoundPartition<'_>> {
         self.partition(key.topic_id, key.index)
@@ -227,56 +247,63 @@ impl Image {
 
     /// All partitions.
     pub fn partitions(&self) -> impl Iterator<Item = FoundPartition<'_>> {
-        self.scan(Among::All, |_| true)
+        self.scan(RowFilter::All, |_| true)
     }
 
-    /// The partitions with `broker` in their ISR, from a position on and around to it. The scan
-    /// continues at the beginning of a topic, so the caller must have changed some of its
-    /// partitions. It ends with the last such partition, so it costs nothing if there is none.
+    /// The partitions with `broker` in their ISR, starting at a position and wrapping around. The
+    /// scan restarts at the first partition of that position's topic, so a caller makes progress
+    /// only if it has changed some of its partitions. It ends with the last match, so it costs
+    /// nothing if there is none.
     pub fn partitions_with_isr_member_around(
         &self,
         broker: NodeId,
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
         let count = self.topics.tallies.isr_memberships(broker.0);
-        self.scan_around(broker, from, move |it| it.isr().contains(&broker.0))
-            .take(count)
+        self.scan_around(broker, from, move |partition| {
+            partition.isr().contains(&broker.0)
+        })
+        .take(count)
     }
 
-    /// The partitions without a leader and with a replica on one of `brokers`, from a position to
-    /// the end.
+    /// The partitions without a leader that have a replica on a broker for which `is_wanted_broker`
+    /// is true, from a position to the end.
     pub fn partitions_without_leader_from(
         &self,
-        brokers: impl Fn(NodeId) -> bool,
+        is_wanted_broker: impl Fn(NodeId) -> bool,
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
-        self.scan_from(Among::LedBy(NodeId::NONE), from, move |it| {
-            it.replicas().iter().any(|id| brokers(NodeId(*id)))
+        self.scan_from(RowFilter::LedBy(NodeId::NONE), from, move |partition| {
+            partition
+                .replicas()
+                .iter()
+                .any(|id| is_wanted_broker(NodeId(*id)))
         })
     }
 
-    /// The partitions with `broker` in their ISR or among their eligible leader replicas, as
+    /// The partitions with `broker` in their ISR or ELR. The scan wraps around like that of
     /// [`Self::partitions_with_isr_member_around`].
     pub fn partitions_with_member_around(
         &self,
         broker: NodeId,
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
-        self.scan_around(broker, from, is_member(broker))
-            .take(self.memberships(broker))
+        self.scan_around(broker, from, is_in_isr_or_elr(broker))
+            .take(self.membership_count(broker))
     }
 
-    /// The same partitions from a position to the end.
+    /// The partitions with `broker` in their ISR or ELR, from a position to the end.
     pub fn partitions_with_member_from(
         &self,
         broker: NodeId,
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
-        self.scan_from(Among::Naming(broker), from, is_member(broker))
-            .take(self.memberships(broker))
+        self.scan_from(RowFilter::Naming(broker), from, is_in_isr_or_elr(broker))
+            .take(self.membership_count(broker))
     }
 
-    fn memberships(&self, broker: NodeId) -> usize {
+    /// In how many ISRs and ELRs the broker is.
+    fn membership_count(&self, broker: NodeId) -> usize {
         let tallies = &self.topics.tallies;
         tallies.isr_memberships(broker.0) + tallies.elr_memberships(broker.0)
     }
@@ -286,7 +313,7 @@ impl Image {
         &self,
         broker: NodeId,
     ) -> impl Iterator<Item = FoundPartition<'_>> {
-        self.scan(Among::Naming(broker), move |state| {
+        self.scan(RowFilter::Naming(broker), move |state| {
             state.replicas().contains(&broker.0)
         })
     }
@@ -297,11 +324,11 @@ impl Image {
         &self,
         brokers: &[i32],
     ) -> impl Iterator<Item = FoundPartition<'_>> {
-        let among = match brokers {
-            [only] => Among::Naming(NodeId(*only)),
-            _ => Among::All,
+        let row_filter = match brokers {
+            [only] => RowFilter::Naming(NodeId(*only)),
+            _ => RowFilter::All,
         };
-        self.scan(among, |state| {
+        self.scan(row_filter, |state| {
             brokers.iter().any(|id| state.row.brokers.may_contain(*id))
         })
     }
@@ -311,34 +338,39 @@ impl Image {
         &self,
         broker: NodeId,
     ) -> impl Iterator<Item = FoundPartition<'_>> {
-        self.scan(Among::LedBy(broker), |_| true)
+        self.scan(RowFilter::LedBy(broker), |_| true)
     }
 
-    /// The same from a position to the end.
+    /// The partitions that `broker` leads, from a position to the end.
     pub fn partitions_with_leader_from(
         &self,
         broker: NodeId,
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
-        self.scan_from(Among::LedBy(broker), from, |_| true)
+        self.scan_from(RowFilter::LedBy(broker), from, |_| true)
     }
 
-    /// A partition without a leader that has `broker` in its ISR. The search begins at a position,
-    /// so it is short as long as the last result holds.
+    /// The position of a partition without a leader that has `broker` in its ISR. The search begins
+    /// at `from` and wraps around, so it is short if `from` is an earlier result that still
+    /// matches.
     #[must_use]
     pub fn find_leaderless_in_sync(
         &self,
         broker: NodeId,
         from: ScanPosition,
     ) -> Option<ScanPosition> {
-        let is_member =
-            |it: Partition<'_>| Among::Naming(broker).has(it.row) && it.isr().contains(&broker.0);
-        let find = |from| {
-            self.scan_from(Among::LedBy(NodeId::NONE), from, is_member)
-                .next()
+        let is_in_isr = |partition: Partition<'_>| {
+            RowFilter::Naming(broker).admits(partition.row) && partition.isr().contains(&broker.0)
         };
-        let start = Some(ScanPosition::default()).filter(|it| *it != from);
-        Some(find(from).or_else(|| find(start?))?.0)
+        let find_from = |start| {
+            let mut matches = self.scan_from(RowFilter::LedBy(NodeId::NONE), start, is_in_isr);
+            matches.next().map(|(position, _)| position)
+        };
+
+        match find_from(from) {
+            None if from != ScanPosition::default() => find_from(ScanPosition::default()),
+            position => position,
+        }
     }
 
     /// The partitions without a leader.
@@ -354,11 +386,12 @@ impl Image {
         directories: &[Uuid],
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
-        self.scan_from(Among::Naming(broker), from, |_| true)
-            .filter(lies_in(broker, directories))
+        self.scan_from(RowFilter::Naming(broker), from, |_| true)
+            .filter(is_in_directories(broker, directories))
     }
 
-    /// Those of them with `broker` in their ISR, as [`Self::partitions_with_isr_member_around`].
+    /// The partitions with `broker` in their ISR and its replica in one of `directories`. The scan
+    /// wraps around like that of [`Self::partitions_with_isr_member_around`].
     pub fn partitions_in_sync_in_directories_around(
         &self,
         broker: NodeId,
@@ -366,89 +399,93 @@ impl Image {
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
         self.partitions_with_isr_member_around(broker, from)
-            .filter(lies_in(broker, directories))
+            .filter(is_in_directories(broker, directories))
     }
 
-    /// The partitions with a reassignment. Reads only their topics.
+    /// The partitions with a reassignment. The scan reads only the topics that have one.
     pub fn partitions_reassigning(&self) -> impl Iterator<Item = FoundPartition<'_>> {
-        let all = self.partitions_of(&self.topics.tallies.reassigning);
-        all.filter(|found| found.state.reassigning())
+        let candidates = self.partitions_of(&self.topics.tallies.reassigning);
+        candidates.filter(|partition| partition.state.reassigning())
     }
 
-    /// The partitions for which [`Partition::is_whole`] is false. Reads only their topics.
+    /// The partitions for which [`Partition::is_whole`] is false. The scan reads only the topics
+    /// that have one.
     pub fn partitions_not_whole(&self) -> impl Iterator<Item = FoundPartition<'_>> {
-        let all = self.partitions_of(&self.topics.tallies.not_whole);
-        all.filter(|found| !found.state.is_whole())
+        let candidates = self.partitions_of(&self.topics.tallies.not_whole);
+        candidates.filter(|partition| !partition.state.is_whole())
     }
 
-    fn partitions_of<'a>(&'a self, marked: &'a Marked) -> impl Iterator<Item = FoundPartition<'a>> {
-        let topics = marked.slots().filter_map(|slot| self.topic_in_slot(slot));
+    /// All partitions of the topics that have a count in `counts`.
+    fn partitions_of<'a>(
+        &'a self,
+        counts: &'a CountsBySlot,
+    ) -> impl Iterator<Item = FoundPartition<'a>> {
+        let topics = counts.slots().filter_map(|slot| self.topic_in_slot(slot));
         topics.flat_map(TopicRef::found_partitions)
     }
 
+    /// Scans the partitions that may involve `broker`, from the topic at `from` to the end and then
+    /// from the beginning.
     fn scan_around<'a>(
         &'a self,
         broker: NodeId,
         from: ScanPosition,
-        wanted: impl Fn(Partition<'a>) -> bool,
+        is_wanted: impl Fn(Partition<'a>) -> bool,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'a>)> {
         let end = self.topics.slot_range().end;
-        let (among, from) = (Among::Naming(broker), from.slot.min(end));
-        let all = self
-            .rows(among, from..end, 0)
-            .chain(self.rows(among, 0..from, 0));
-        all.filter(move |(_, found)| wanted(found.state))
+        let row_filter = RowFilter::Naming(broker);
+        let start = from.slot.min(end);
+        let candidates =
+            self.rows(row_filter, start..end, 0)
+                .chain(self.rows(row_filter, 0..start, 0));
+        candidates.filter(move |(_, partition)| is_wanted(partition.state))
     }
 
     fn scan_from<'a>(
         &'a self,
-        among: Among,
+        row_filter: RowFilter,
         from: ScanPosition,
-        wanted: impl Fn(Partition<'a>) -> bool,
+        is_wanted: impl Fn(Partition<'a>) -> bool,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'a>)> {
         let slots = from.slot..self.topics.slot_range().end;
-        let all = self.rows(among, slots, from.index as usize);
-        all.filter(move |(_, found)| wanted(found.state))
+        let candidates = self.rows(row_filter, slots, from.index as usize);
+        candidates.filter(move |(_, partition)| is_wanted(partition.state))
     }
 
     fn scan<'a>(
         &'a self,
-        among: Among,
-        wanted: impl Fn(Partition<'a>) -> bool,
+        row_filter: RowFilter,
+        is_wanted: impl Fn(Partition<'a>) -> bool,
     ) -> impl Iterator<Item = FoundPartition<'a>> {
-        self.scan_from(among, ScanPosition::default(), wanted)
-            .map(|(_, found)| found)
+        self.scan_from(row_filter, ScanPosition::default(), is_wanted)
+            .map(|(_, partition)| partition)
     }
 
-    /// Begins at `index` of the first slot.
-    const fn rows(&self, among: Among, slots: Range<usize>, index: usize) -> Scan<'_> {
+    /// A scan of the topics in `slots`, which begins at the partition `index` of the first slot.
+    const fn rows(&self, row_filter: RowFilter, slots: Range<usize>, index: usize) -> Scan<'_> {
         Scan {
             topics: &self.topics,
-            among,
-            next: (slots.start, index),
+            row_filter,
+            current_slot: slots.start,
+            next_index: index,
             slots,
             group: Vec::new(),
         }
     }
 }
 
-fn is_member(broker: NodeId) -> impl Fn(Partition<'_>) -> bool {
-    move |it| it.isr().contains(&broker.0) || it.elr().contains(&broker.0)
+fn is_in_isr_or_elr(broker: NodeId) -> impl Fn(Partition<'_>) -> bool {
+    move |partition| partition.isr().contains(&broker.0) || partition.elr().contains(&broker.0)
 }
 
-/// Whether the replica on `broker` is in one of `directories`.
-fn lies_in(
+/// A predicate for whether a partition's replica on `broker` is in one of `directories`.
+fn is_in_directories(
     broker: NodeId,
     directories: &[Uuid],
 ) -> impl FnMut(&(ScanPosition, FoundPartition<'_>)) -> bool + use<> {
     let wanted: BTreeSet<Uuid> = directories.iter().copied().collect();
-    move |(
-        _,
-        FoundPartition {
-            state: partition, ..
-        },
-    )| {
-        let directory = partition.directory_of(broker.0);
+    move |(_, partition)| {
+        let directory = partition.state.directory_of(broker.0);
         directory.is_some_and(|id| wanted.contains(&id))
     }
 }
@@ -484,7 +521,7 @@ mod tests {
             }
         }
         let visited = Cell::new(0);
-        let found = image.scan(Among::Naming(NodeId(7)), |it| {
+        let found = image.scan(RowFilter::Naming(NodeId(7)), |it| {
             visited.set(visited.get() + 1);
             it.leader() == 7
         });

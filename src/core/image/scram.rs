@@ -7,16 +7,16 @@ use bytes::Bytes;
 /// The key of a credential: user name and mechanism (1 SCRAM-SHA-256, 2 SCRAM-SHA-512).
 pub type ScramKey = (String, i8);
 
-/// The data with which a server checks a proof.
+/// The data with which a server checks a client's SCRAM proof.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ScramCredential {
-    /// The salt.
+    /// The salt with which the password was hashed.
     pub salt: Bytes,
     /// H(ClientKey) of RFC 5802.
     pub stored_key: Bytes,
     /// HMAC(SaltedPassword, "Server Key") of RFC 5802.
     pub server_key: Bytes,
-    /// Rounds of the key derivation.
+    /// The number of iterations with which the password was hashed.
     pub iterations: i32,
 }
 

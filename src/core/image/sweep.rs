@@ -1,24 +1,25 @@
 //! Removes unused values from the pools.
 //!
 //! A sweep first marks the values that rows use and then drops the others. It keeps the ids of used
-//! values and changes no row. Each replayed record runs a small part of it:
+//! values and changes no row. Each replayed record runs a small part of it, which is safe for two
+//! reasons:
 //!
 //! * A value that is interned during a sweep is marked. So rows that change after they were checked
 //!   contain only marked values.
-//! * The other fields of rows are dropped before the lists to which they refer.
+//! * The [`Rest`] values of rows are dropped before the lists to which they refer.
 //!
-//! A sweep starts when a pool has as many new values as there were used ones, and one for every
-//! sixteen rows. This limits both the cost per record and the number of unused values. Clones of an
-//! image keep their values and their own progress of the sweep.
+//! A sweep starts when the new values of a pool outnumber those that the last sweep kept, plus one
+//! for every sixteen rows. This limits both the cost per record and the number of unused values.
+//! Clones of an image keep their values and their own progress of the sweep.
 
 use super::directories::Place;
 use super::rows::{AS_REPLICAS, PartitionRow, Pools, Rest, Topic};
 use super::topics::{Sweep, Topics};
 
-/// The number of rows to mark per record. The last topic is always completed.
-const ROWS: usize = 64;
-/// The number of values of each pool to check per record.
-const VALUES: usize = 32;
+/// The number of rows to mark per replayed record. A step always finishes its last topic.
+const ROWS_PER_STEP: usize = 64;
+/// The number of values of each pool to check per replayed record.
+const VALUES_PER_STEP: usize = 32;
 
 impl Topics {
     /// Starts or continues a sweep; called after every change of a row.
@@ -32,43 +33,49 @@ impl Topics {
                 self.sweep = Sweep::Marking { slot: 0 };
             }
             Sweep::Idle => {}
-            Sweep::Marking { slot } => self.mark_some(slot),
+            Sweep::Marking { slot } => self.mark_next_rows(slot),
             Sweep::Dropping => {
+                // The lists wait until the `Rest` values are swept, which refer to them. Then `&`
+                // lets all three pools advance in each step.
                 let pools = &mut self.pools;
-                let done = pools.rest.drop_some::<Rest>(VALUES)
-                    && pools.lists.drop_some::<[i32]>(VALUES)
-                        & pools.replicas.drop_some::<[i32]>(VALUES)
-                        & pools.directories.drop_some::<[Place]>(VALUES);
-                if done {
+                let is_done = pools.rest.drop_some::<Rest>(VALUES_PER_STEP)
+                    && pools.lists.drop_some::<[i32]>(VALUES_PER_STEP)
+                        & pools.replicas.drop_some::<[i32]>(VALUES_PER_STEP)
+                        & pools.directories.drop_some::<[Place]>(VALUES_PER_STEP);
+                if is_done {
                     self.sweep = Sweep::Idle;
                 }
             }
         }
     }
 
-    /// The same after a change of several rows.
+    /// Runs one step of the sweep for each of `count` changed rows.
     pub(super) fn sweep_for_rows(&mut self, count: usize) {
         if self.sweep != Sweep::Idle || self.is_overgrown() {
             (0..count).for_each(|_| self.sweep_if_due());
         }
     }
 
+    /// Whether any pool has grown enough for a new sweep.
     fn is_overgrown(&self) -> bool {
-        let (rows, pools) = (self.partition_count(), &self.pools);
+        let rows = self.partition_count();
+        let pools = &self.pools;
         pools.lists.is_sweep_due(rows)
             || pools.replicas.is_sweep_due(rows)
             || pools.directories.is_sweep_due(rows)
             || pools.rest.is_sweep_due(rows)
     }
 
-    fn mark_some(&mut self, mut slot: usize) {
-        let mut rows = 0;
-        while rows < ROWS && slot < self.slot_range().end {
+    /// Marks the values of the next rows, from the topic in `slot` on. After the last topic, it
+    /// starts to drop the unmarked values.
+    fn mark_next_rows(&mut self, mut slot: usize) {
+        let mut marked_rows = 0;
+        while marked_rows < ROWS_PER_STEP && slot < self.slot_range().end {
             let (topic, pools) = self.slot_and_pools(slot);
             for (_, row) in topic.into_iter().flat_map(Topic::rows) {
-                rows += 1;
+                marked_rows += 1;
                 pools.replicas.mark_live(row.replicas);
-                pools.lists.mark_live(own_isr(row));
+                pools.lists.mark_live(isr_list_id(row));
                 pools.rest.mark_live(row.rest);
             }
             slot += 1;
@@ -77,6 +84,9 @@ impl Topics {
             self.sweep = Sweep::Marking { slot };
             return;
         }
+
+        // All rows are marked. The lists and directories of the marked `Rest` values are in use
+        // too.
         let Pools {
             replicas,
             lists,
@@ -92,6 +102,7 @@ impl Topics {
                 }
             }
         }
+
         rest.begin_drops();
         replicas.begin_drops();
         lists.begin_drops();
@@ -99,44 +110,48 @@ impl Topics {
         self.sweep = Sweep::Dropping;
     }
 
-    /// The ids that rows use.
-    fn live(&self) -> Live {
+    /// Finds the ids that rows use, in one pass over all rows.
+    fn used_ids(&self) -> UsedIds {
         let pools = &self.pools;
-        let mut live = Live {
+        let mut used = UsedIds {
             replicas: pools.replicas.unmarked(),
             lists: pools.lists.unmarked(),
             directories: pools.directories.unmarked(),
             rest: pools.rest.unmarked(),
         };
+
         for (_, row) in self.in_slot_order().flat_map(Topic::rows) {
-            live.replicas[row.replicas as usize] = true;
-            live.lists[own_isr(row) as usize] = true;
-            live.rest[row.rest as usize] = true;
+            used.replicas[row.replicas as usize] = true;
+            used.lists[isr_list_id(row) as usize] = true;
+            used.rest[row.rest as usize] = true;
         }
-        let rest = pools.rest.values().zip(&live.rest);
-        for (fields, _) in rest.filter(|(_, live)| **live) {
-            live.directories[fields.directories as usize] = true;
+
+        let rest = pools.rest.values().zip(&used.rest);
+        for (fields, _) in rest.filter(|(_, is_used)| **is_used) {
+            used.directories[fields.directories as usize] = true;
             for id in fields.lists() {
-                live.lists[id as usize] = true;
+                used.lists[id as usize] = true;
             }
         }
-        live
+        used
     }
 
     /// Checks that the pools contain all used values and not too many others.
     pub(super) fn check_pools(&self) -> Result<(), String> {
-        let (live, pools) = (self.live(), &self.pools);
-        let due = self.sweep == Sweep::Idle && self.is_overgrown();
+        let used = self.used_ids();
+        let pools = &self.pools;
+        let is_sweep_overdue = self.sweep == Sweep::Idle && self.is_overgrown();
         let checks = [
-            ("replicas", pools.replicas.has_all(&live.replicas)),
-            ("lists", pools.lists.has_all(&live.lists)),
-            ("directories", pools.directories.has_all(&live.directories)),
-            ("other fields", pools.rest.has_all(&live.rest)),
+            ("replicas", pools.replicas.has_all(&used.replicas)),
+            ("lists", pools.lists.has_all(&used.lists)),
+            ("directories", pools.directories.has_all(&used.directories)),
+            ("other fields", pools.rest.has_all(&used.rest)),
         ];
+
         for (name, has_all) in checks {
-            if !has_all || due {
+            if !has_all || is_sweep_overdue {
                 return Err(format!(
-                    "pool of {name}: has all used values: {has_all}, overgrown: {due}"
+                    "pool of {name}: has all used values: {has_all}, overgrown: {is_sweep_overdue}"
                 ));
             }
         }
@@ -144,13 +159,14 @@ impl Topics {
     }
 }
 
-/// The id of the ISR in its pool; that of the empty list if it is not there.
-const fn own_isr(row: &PartitionRow) -> u32 {
+/// The id of the row's ISR in [`Pools::lists`]. An ISR that equals the replicas is not stored
+/// there, and gets the id of the empty list.
+const fn isr_list_id(row: &PartitionRow) -> u32 {
     if row.isr == AS_REPLICAS { 0 } else { row.isr }
 }
 
 /// For every id of each pool, whether a row uses it.
-struct Live {
+struct UsedIds {
     replicas: Vec<bool>,
     lists: Vec<bool>,
     directories: Vec<bool>,

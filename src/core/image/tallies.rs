@@ -6,58 +6,65 @@ use std::sync::Arc;
 use super::views::Partition;
 use crate::types::NodeId;
 
-/// The slots of one chunk of counts.
-const SLOTS: usize = 512;
+/// The number of topic slots in one chunk of counts.
+const SLOTS_PER_CHUNK: usize = 512;
 
-/// The topics that have partitions of some kind: by slot, the number of those partitions. A fencing
-/// changes many counts, so a step searches nothing. Chunks without such a partition are `None`, and
-/// the last one is not.
+/// For each topic slot, the number of its partitions in some state, such as being reassigned. The
+/// counts are indexed directly, without a search, because a fencing changes many of them. A chunk
+/// with only zeros is `None`, and the last chunk is never `None`.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Marked(Arc<Vec<Option<Arc<Chunk>>>>);
+pub(super) struct CountsBySlot(Arc<Vec<Option<Arc<Chunk>>>>);
 
 #[derive(Clone, Debug, PartialEq)]
 struct Chunk {
     sum: u32,
-    counts: [u32; SLOTS],
+    counts: [u32; SLOTS_PER_CHUNK],
 }
 
-impl Marked {
-    /// Ascending.
+impl CountsBySlot {
+    /// The slots with a count above zero, in ascending order.
     pub(super) fn slots(&self) -> impl Iterator<Item = usize> {
         let chunks = self.0.iter().enumerate();
-        let used = chunks.filter_map(|(at, chunk)| Some((at * SLOTS, chunk.as_ref()?)));
-        used.flat_map(|(first, chunk)| {
-            let counts = (first..).zip(&chunk.counts);
+        let used_chunks = chunks.filter_map(|(chunk_index, chunk)| {
+            Some((chunk_index * SLOTS_PER_CHUNK, chunk.as_ref()?))
+        });
+        used_chunks.flat_map(|(first_slot, chunk)| {
+            let counts = (first_slot..).zip(&chunk.counts);
             counts.filter_map(|(slot, count)| (*count > 0).then_some(slot))
         })
     }
 
+    /// Changes the count of a slot by `delta`.
     #[inline]
-    fn step(&mut self, slot: usize, by: i32) {
-        if by == 0 {
+    fn adjust(&mut self, slot: usize, delta: i32) {
+        if delta == 0 {
             return;
         }
-        let (chunks, at) = (Arc::make_mut(&mut self.0), slot / SLOTS);
-        if chunks.len() <= at {
-            chunks.resize(at + 1, None);
+
+        let chunks = Arc::make_mut(&mut self.0);
+        let chunk_index = slot / SLOTS_PER_CHUNK;
+        if chunks.len() <= chunk_index {
+            chunks.resize(chunk_index + 1, None);
         }
-        let chunk = Arc::make_mut(chunks[at].get_or_insert_with(|| {
-            let counts = [0; SLOTS];
+        let chunk = Arc::make_mut(chunks[chunk_index].get_or_insert_with(|| {
+            let counts = [0; SLOTS_PER_CHUNK];
             Arc::new(Chunk { sum: 0, counts })
         }));
-        for count in [&mut chunk.sum, &mut chunk.counts[slot % SLOTS]] {
-            *count = count.saturating_add_signed(by);
+        for count in [&mut chunk.sum, &mut chunk.counts[slot % SLOTS_PER_CHUNK]] {
+            *count = count.saturating_add_signed(delta);
         }
+
+        // Empty chunks are removed, so that equal counts always compare as equal.
         if chunk.sum == 0 {
-            chunks[at] = None;
+            chunks[chunk_index] = None;
             while chunks.pop_if(|last| last.is_none()).is_some() {}
         }
     }
 }
 
-/// A count for each broker, in the order of the ids, without zeros.
+/// A count for each broker, sorted by broker id. Brokers with a count of zero have no entry.
 #[derive(Clone, Debug, Default, PartialEq)]
-struct ByBroker(Arc<Vec<BrokerTally>>);
+struct BrokerCounts(Arc<Vec<BrokerTally>>);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct BrokerTally {
@@ -65,12 +72,13 @@ struct BrokerTally {
     count: isize,
 }
 
-impl ByBroker {
+impl BrokerCounts {
     fn get(&self, broker: i32) -> isize {
-        let found = self.0.binary_search_by_key(&broker, |tally| tally.broker);
-        found.map_or(0, |at| self.0[at].count)
+        let position = self.0.binary_search_by_key(&broker, |tally| tally.broker);
+        position.map_or(0, |position| self.0[position].count)
     }
 
+    /// Adds `sign`, which is 1 or -1, to the count of each of `brokers`.
     #[inline]
     fn add(&mut self, brokers: impl Iterator<Item = i32>, sign: i8) {
         let mut brokers = brokers.peekable();
@@ -83,31 +91,35 @@ impl ByBroker {
         let count = isize::from(sign);
         for broker in brokers {
             match tallies.binary_search_by_key(&broker, |tally| tally.broker) {
-                Ok(at) if tallies[at].count + count == 0 => _ = tallies.remove(at),
-                Ok(at) => tallies[at].count += count,
-                Err(at) => tallies.insert(at, BrokerTally { broker, count }),
+                Ok(position) if tallies[position].count + count == 0 => {
+                    _ = tallies.remove(position)
+                }
+                Ok(position) => tallies[position].count += count,
+                Err(position) => tallies.insert(position, BrokerTally { broker, count }),
             }
         }
     }
 }
 
+/// The counts over all partitions of an image.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Tallies {
     pub(super) partitions: usize,
     pub(super) leaderless: usize,
-    /// Partitions that are not led by their first replica.
+    /// The number of partitions that are not led by their first replica.
     pub(super) unpreferred: usize,
-    /// See [`Partition::is_whole`].
-    pub(super) not_whole: Marked,
-    pub(super) reassigning: Marked,
-    /// Partitions with eligible or last known eligible leader replicas.
-    pub(super) with_elr: Marked,
-    /// The replicas that no reassignment removes.
-    kept: ByBroker,
-    /// A broker's ISRs minus its kept replicas. So a healthy partition changes no count here.
-    in_sync_minus_kept: ByBroker,
-    /// The partitions in which a broker is an eligible leader replica.
-    eligible: ByBroker,
+    /// For each topic, the partitions for which [`Partition::is_whole`] is false.
+    pub(super) not_whole: CountsBySlot,
+    pub(super) reassigning: CountsBySlot,
+    /// For each topic, the partitions with eligible or last known eligible leader replicas.
+    pub(super) with_elr: CountsBySlot,
+    /// For each broker, its replicas that no reassignment removes.
+    kept: BrokerCounts,
+    /// For each broker, its ISR memberships minus its `kept` replicas. The difference is stored so
+    /// that a healthy partition changes no count here.
+    in_sync_minus_kept: BrokerCounts,
+    /// For each broker, the partitions in whose ELR it is.
+    eligible: BrokerCounts,
 }
 
 impl Tallies {
@@ -115,33 +127,36 @@ impl Tallies {
         self.kept.get(broker).unsigned_abs()
     }
 
-    /// The partitions with the broker in their ISR. One that lists it twice may count twice.
+    /// The number of partitions with the broker in their ISR. An ISR that lists it twice may count
+    /// twice.
     pub(super) fn isr_memberships(&self, broker: i32) -> usize {
         (self.kept.get(broker) + self.in_sync_minus_kept.get(broker)).unsigned_abs()
     }
 
-    /// The same for the eligible leader replicas.
+    /// The number of partitions with the broker in their ELR.
     pub(super) fn elr_memberships(&self, broker: i32) -> usize {
         self.eligible.get(broker).unsigned_abs()
     }
 
-    /// Adds partitions of the topic in a slot (`sign` 1), or removes them (-1).
+    /// Adds partitions of the topic in `slot` to the counts (`sign` 1), or removes them (`sign`
+    /// -1).
     pub(super) fn count<'a>(
         &mut self,
         slot: usize,
         partitions: impl Iterator<Item = Partition<'a>>,
         sign: i8,
     ) {
-        let mut flags = Flags::default();
+        let mut deltas = CountDeltas::default();
         for partition in partitions {
             self.kept.add(partition.kept_replicas(), sign);
             self.count_members(partition, sign);
-            flags.add(partition, sign);
+            deltas.add(partition, sign);
         }
-        self.apply(slot, &flags);
+        self.apply(slot, &deltas);
     }
 
-    /// A partition of the topic in a slot has changed.
+    /// Updates the counts for a partition of the topic in `slot` that has changed from `old` to
+    /// `new`.
     pub(super) fn change(&mut self, slot: usize, old: Partition<'_>, new: Partition<'_>) {
         if old.row.replicas != new.row.replicas || old.rest().removing != new.rest().removing {
             self.kept.add(new.kept_replicas(), 1);
@@ -150,12 +165,13 @@ impl Tallies {
         self.count_members(new, 1);
         self.count_members(old, -1);
 
-        let mut flags = Flags::default();
-        flags.add(old, -1);
-        flags.add(new, 1);
-        self.apply(slot, &flags);
+        let mut deltas = CountDeltas::default();
+        deltas.add(old, -1);
+        deltas.add(new, 1);
+        self.apply(slot, &deltas);
     }
 
+    /// Adds or removes the ISR and ELR memberships of a partition.
     #[inline]
     fn count_members(&mut self, partition: Partition<'_>, sign: i8) {
         self.eligible.add(partition.elr().iter().copied(), sign);
@@ -172,23 +188,23 @@ impl Tallies {
         self.in_sync_minus_kept.add(leaving, sign);
     }
 
-    fn apply(&mut self, slot: usize, flags: &Flags) {
-        for (count, by) in [
-            (&mut self.partitions, flags.partitions),
-            (&mut self.leaderless, flags.leaderless),
-            (&mut self.unpreferred, flags.unpreferred),
+    fn apply(&mut self, slot: usize, deltas: &CountDeltas) {
+        for (count, delta) in [
+            (&mut self.partitions, deltas.partitions),
+            (&mut self.leaderless, deltas.leaderless),
+            (&mut self.unpreferred, deltas.unpreferred),
         ] {
-            *count = count.saturating_add_signed(by as isize);
+            *count = count.saturating_add_signed(delta as isize);
         }
-        self.not_whole.step(slot, flags.not_whole);
-        self.reassigning.step(slot, flags.reassigning);
-        self.with_elr.step(slot, flags.with_elr);
+        self.not_whole.adjust(slot, deltas.not_whole);
+        self.reassigning.adjust(slot, deltas.reassigning);
+        self.with_elr.adjust(slot, deltas.with_elr);
     }
 }
 
-/// The changes of the counts by some partitions of one topic.
+/// By how much some partitions of one topic change the counts.
 #[derive(Default)]
-struct Flags {
+struct CountDeltas {
     partitions: i32,
     leaderless: i32,
     unpreferred: i32,
@@ -197,17 +213,17 @@ struct Flags {
     with_elr: i32,
 }
 
-impl Flags {
+impl CountDeltas {
     #[inline]
     fn add(&mut self, partition: Partition<'_>, sign: i8) {
-        let times = |applies: bool| i32::from(sign) * i32::from(applies);
-        self.partitions += times(true);
-        self.leaderless += times(partition.leader() == NodeId::NONE.0);
-        self.unpreferred += times(!partition.led_by_preferred());
-        self.with_elr += times(partition.rest().has_elr());
+        let delta_if = |applies: bool| i32::from(sign) * i32::from(applies);
+        self.partitions += delta_if(true);
+        self.leaderless += delta_if(partition.leader() == NodeId::NONE.0);
+        self.unpreferred += delta_if(!partition.led_by_preferred());
+        self.with_elr += delta_if(partition.rest().has_elr());
         if !partition.is_whole() {
-            self.not_whole += times(true);
-            self.reassigning += times(partition.reassigning());
+            self.not_whole += delta_if(true);
+            self.reassigning += delta_if(partition.reassigning());
         }
     }
 }
@@ -218,17 +234,25 @@ mod tests {
 
     #[test]
     fn marks_of_several_chunks_vanish_without_a_trace() {
-        let (mut marked, slots) = (Marked::default(), [3, SLOTS - 1, SLOTS, 5 * SLOTS + 7]);
+        let (mut marked, slots) = (
+            CountsBySlot::default(),
+            [
+                3,
+                SLOTS_PER_CHUNK - 1,
+                SLOTS_PER_CHUNK,
+                5 * SLOTS_PER_CHUNK + 7,
+            ],
+        );
         for slot in slots {
-            marked.step(slot, 2);
+            marked.adjust(slot, 2);
         }
         let before = marked.clone();
         for (at, slot) in slots.into_iter().enumerate().rev() {
-            marked.step(slot, -1);
+            marked.adjust(slot, -1);
             assert_eq!(Vec::from_iter(marked.slots()), slots[..=at]);
-            marked.step(slot, -1);
+            marked.adjust(slot, -1);
         }
-        assert_eq!(marked, Marked::default());
+        assert_eq!(marked, CountsBySlot::default());
         assert_eq!(Vec::from_iter(before.slots()), slots);
     }
 }

@@ -3,25 +3,25 @@
 use crate::records::DelegationTokenRecord;
 use crate::types::Timestamp;
 
-/// A token. Its HMAC is computed from the secret key and never stored.
+/// A delegation token. Its HMAC is computed from the secret key and never stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DelegationToken {
     /// `Type:name` of the principal that the token authenticates.
     pub owner: String,
-    /// `Type:name` of the principal that created it.
+    /// `Type:name` of the principal that created the token.
     pub requester: String,
-    /// `Type:name` of each principal that may renew it.
+    /// `Type:name` of each principal that may renew the token.
     pub renewers: Vec<String>,
-    /// The time of its creation.
+    /// When the token was created.
     pub issued_at: Timestamp,
-    /// The latest possible expiry time.
+    /// The latest time to which a renewal can extend the token.
     pub max_at: Timestamp,
-    /// The expiry time.
+    /// When the token expires, unless it is renewed.
     pub expires_at: Timestamp,
 }
 
 impl DelegationToken {
-    /// The record of the token.
+    /// The record that creates or updates this token with the given id.
     #[must_use]
     pub fn record(&self, id: &str) -> DelegationTokenRecord {
         DelegationTokenRecord {

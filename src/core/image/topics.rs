@@ -15,22 +15,27 @@ use super::views::Partition;
 pub(super) struct NewRows {
     slot: usize,
     topic_id: Uuid,
+    /// The partition index of the first new row.
     first: usize,
     rows: SmallVec<[PartitionRow; 16]>,
-    named: TopicBits,
+    /// The topic's filter of brokers, including those of the new rows.
+    brokers: TopicBits,
+    /// The topic's filter of leaders, including those of the new rows.
     leaders: TopicBits,
 }
 
 impl NewRows {
+    /// Whether this partition directly follows the rows that were collected so far.
     pub(super) fn is_next(&self, topic_id: Uuid, index: i32) -> bool {
         topic_id == self.topic_id && usize::try_from(index) == Ok(self.first + self.rows.len())
     }
 
-    pub(super) fn push(&mut self, mut row: PartitionRow, named: &[&[i32]]) {
-        for ids in named {
+    /// Adds the next row. `broker_lists` has all brokers that it names, for the filters.
+    pub(super) fn push(&mut self, mut row: PartitionRow, broker_lists: &[&[i32]]) {
+        for ids in broker_lists {
             for id in *ids {
                 row.brokers.add(*id);
-                self.named.add(*id);
+                self.brokers.add(*id);
             }
         }
         self.leaders.add(row.leader);
@@ -38,25 +43,27 @@ impl NewRows {
     }
 }
 
-/// All topics.
+/// All topics of an image, with their partitions, indexes and counts.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Topics {
     slots: Slots<Topic>,
-    /// Have all brokers that a row of the topic names.
+    /// For each topic, a filter that contains every replica, ISR or ELR member and leader of its
+    /// partitions.
     pub(super) named: Filters,
-    /// Have the leaders of the topic, and -1 for none.
+    /// For each topic, a filter that contains the leaders of its partitions, and -1 if one has no
+    /// leader.
     pub(super) leaders: Filters,
     by_name: Index,
     pub(super) by_id: Index,
-    /// Contains only names with `.` or `_`, as others cannot collide.
+    /// The topics by folded name. It has only names with `.` or `_`, because others cannot collide.
     by_folded_name: Index,
-    /// The slot of the last changed row: the next record mostly has the same topic.
+    /// The slot of the topic that changed last. The next record usually has the same topic.
     last_slot: usize,
     pub(super) tallies: Tallies,
-    /// See [`super::Image::topic_id_sum`].
+    /// The sum of all topic ids; see [`super::Image::topic_id_sum`].
     pub(super) id_sum: i64,
     pub(super) pools: Pools,
-    /// The progress of the removal of unused values.
+    /// The progress of the removal of unused values from the pools.
     pub(super) sweep: Sweep,
 }
 
@@ -66,6 +73,7 @@ pub(super) fn folded(name: &str) -> String {
     name.replace('.', "_")
 }
 
+/// What a topic with this id adds to [`Topics::id_sum`].
 pub(super) fn summand(id: Uuid) -> i64 {
     let (high, low) = id.as_u64_pair();
     (high ^ low).cast_signed()
@@ -85,16 +93,16 @@ impl Topics {
         self.tallies.partitions
     }
 
-    /// The topic in a slot, and the pools.
-    pub(super) fn slot_and_pools(&mut self, at: usize) -> (Option<&Topic>, &mut Pools) {
-        (self.slots.get(at), &mut self.pools)
+    /// The topic in a slot, together with the mutable pools.
+    pub(super) fn slot_and_pools(&mut self, slot: usize) -> (Option<&Topic>, &mut Pools) {
+        (self.slots.get(slot), &mut self.pools)
     }
 
-    pub(super) fn slot(&self, at: usize) -> Option<&Topic> {
-        self.slots.get(at)
+    pub(super) fn slot(&self, slot: usize) -> Option<&Topic> {
+        self.slots.get(slot)
     }
 
-    /// The positions of all slots, used or not.
+    /// The numbers of all slots, used or not.
     pub(super) fn slot_range(&self) -> std::ops::Range<usize> {
         self.slots.range()
     }
@@ -104,20 +112,23 @@ impl Topics {
         self.slots.iter()
     }
 
+    /// The slot of the topic with this name.
     pub(super) fn find_name(&self, name: &str) -> Option<usize> {
-        self.by_name.find(hash_of(name), |at| {
-            self.slot(at).is_some_and(|topic| &*topic.name == name)
+        self.by_name.find(hash_of(name), |slot| {
+            self.slot(slot).is_some_and(|topic| &*topic.name == name)
         })
     }
 
+    /// The slot of the topic with this id.
     pub(super) fn find_id(&self, id: Uuid) -> Option<usize> {
-        let is_it = |at| self.slot(at).is_some_and(|topic| topic.id == id);
-        match is_it(self.last_slot) {
-            true => Some(self.last_slot),
-            false => self.by_id.find(hash_of(&id), is_it),
+        let has_id = |slot| self.slot(slot).is_some_and(|topic| topic.id == id);
+        if has_id(self.last_slot) {
+            return Some(self.last_slot);
         }
+        self.by_id.find(hash_of(&id), has_id)
     }
 
+    /// Loads the index entry for this topic id into the processor's cache.
     #[inline]
     pub(super) fn preload_id(&self, id: Uuid) {
         self.by_id.preload(hash_of(&id));
@@ -128,129 +139,148 @@ impl Topics {
         if !can_collide(name) {
             return Vec::new();
         }
-        let wanted = folded(name);
+        let folded_name = folded(name);
         self.by_folded_name
-            .candidates(hash_of(wanted.as_str()))
-            .filter_map(|at| self.slot(at))
-            .filter(|topic| &*topic.name != name && folded(&topic.name) == wanted)
+            .candidates(hash_of(folded_name.as_str()))
+            .filter_map(|slot| self.slot(slot))
+            .filter(|topic| &*topic.name != name && folded(&topic.name) == folded_name)
             .collect()
     }
 
     /// Adds a topic with a new name and id.
     pub(super) fn add(&mut self, name: &str, id: Uuid, config: Option<ConfigMap>) {
-        let at = self.slots.add(Topic::new(name, id, config));
-        self.last_slot = at;
+        let slot = self.slots.add(Topic::new(name, id, config));
+        self.last_slot = slot;
         self.id_sum = self.id_sum.wrapping_add(summand(id));
-        self.named.set(at, TopicBits::EMPTY);
-        self.leaders.set(at, TopicBits::EMPTY);
-        self.by_name.insert(hash_of(name), at);
-        self.by_id.insert(hash_of(&id), at);
+        self.named.set(slot, TopicBits::EMPTY);
+        self.leaders.set(slot, TopicBits::EMPTY);
+
+        self.by_name.insert(hash_of(name), slot);
+        self.by_id.insert(hash_of(&id), slot);
         if can_collide(name) {
             self.by_folded_name
-                .insert(hash_of(folded(name).as_str()), at);
+                .insert(hash_of(folded(name).as_str()), slot);
         }
     }
 
-    pub(super) fn set_config(&mut self, at: usize, config: Option<ConfigMap>) {
-        if let Some(topic) = self.slots.get_mut(at) {
+    pub(super) fn set_config(&mut self, slot: usize, config: Option<ConfigMap>) {
+        if let Some(topic) = self.slots.get_mut(slot) {
             topic.config = config;
         }
     }
 
     /// Removes the topic in a slot.
-    pub(super) fn remove(&mut self, at: usize) -> Option<Topic> {
-        let topic = self.slots.remove(at)?;
+    pub(super) fn remove(&mut self, slot: usize) -> Option<Topic> {
+        let topic = self.slots.remove(slot)?;
+
         let pools = &self.pools;
         let partitions = topic.rows().map(|(_, row)| Partition { row, pools });
-        self.tallies.count(at, partitions, -1);
+        self.tallies.count(slot, partitions, -1);
         self.id_sum = self.id_sum.wrapping_sub(summand(topic.id));
-        self.by_name.remove(hash_of(&*topic.name), at);
-        self.by_id.remove(hash_of(&topic.id), at);
+
+        self.by_name.remove(hash_of(&*topic.name), slot);
+        self.by_id.remove(hash_of(&topic.id), slot);
         if can_collide(&topic.name) {
             let hash = hash_of(folded(&topic.name).as_str());
-            self.by_folded_name.remove(hash, at);
+            self.by_folded_name.remove(hash, slot);
         }
         Some(topic)
     }
 
-    /// `None` for an unknown topic, and for one with a gap in its partitions.
+    /// Starts to collect the next partitions of a topic. `None` if the topic is unknown, or has a
+    /// gap in its partition indexes.
     pub(super) fn new_rows(&self, topic_id: Uuid) -> Option<NewRows> {
         let slot = self.find_id(topic_id)?;
+        let topic = self.slot(slot)?;
+        if topic.sparse.is_some() {
+            return None;
+        }
+
         Some(NewRows {
             slot,
             topic_id,
-            first: self
-                .slot(slot)
-                .filter(|topic| topic.sparse.is_none())?
-                .len(),
+            first: topic.len(),
             rows: SmallVec::new(),
-            named: self.named.get(slot),
+            brokers: self.named.get(slot),
             leaders: self.leaders.get(slot),
         })
     }
 
-    /// Returns the number of rows.
-    pub(super) fn append(&mut self, new: &NewRows) -> usize {
-        let Some(topic) = self
-            .slots
-            .get_mut(new.slot)
-            .filter(|_| !new.rows.is_empty())
-        else {
+    /// Appends the collected rows to their topic, and returns their number.
+    pub(super) fn append(&mut self, new_rows: &NewRows) -> usize {
+        let Some(topic) = self.slots.get_mut(new_rows.slot) else {
             return 0;
         };
-        topic.dense.extend(&new.rows);
-        self.named.set(new.slot, new.named);
-        self.leaders.set(new.slot, new.leaders);
-        self.last_slot = new.slot;
+        if new_rows.rows.is_empty() {
+            return 0;
+        }
+
+        topic.dense.extend(&new_rows.rows);
+        self.named.set(new_rows.slot, new_rows.brokers);
+        self.leaders.set(new_rows.slot, new_rows.leaders);
+        self.last_slot = new_rows.slot;
+
         let pools = &self.pools;
-        let partitions = new.rows.iter().map(|row| Partition { row, pools });
-        self.tallies.count(new.slot, partitions, 1);
-        new.rows.len()
+        let partitions = new_rows.rows.iter().map(|row| Partition { row, pools });
+        self.tallies.count(new_rows.slot, partitions, 1);
+        new_rows.rows.len()
     }
 
-    /// Sets the row of a partition of the topic in slot `at`. `named` has the brokers that the old
-    /// row did not name.
+    /// Sets the row of a partition of the topic in `slot`, and updates the filters and counts.
+    /// `broker_lists` must contain all brokers that the new row names and the old row did not.
     pub(super) fn set_row(
         &mut self,
-        at: usize,
+        slot: usize,
         index: u32,
         mut row: PartitionRow,
-        named: &[&[i32]],
+        broker_lists: &[&[i32]],
     ) {
-        let Some(topic) = self.slots.get_mut(at) else {
+        let Some(topic) = self.slots.get_mut(slot) else {
             return;
         };
-        let old = topic.row(index.cast_signed());
-        let known = old.map_or(&[][..], |it| self.pools.replicas.value(it.replicas));
-        let mut new = SmallVec::<[i32; 8]>::new();
-        for ids in named {
+
+        // The topic's filter already has the old replicas, so it needs only the other brokers.
+        let old_row = topic.row(index.cast_signed());
+        let old_replicas = old_row.map_or(&[][..], |old_row| {
+            self.pools.replicas.value(old_row.replicas)
+        });
+        let mut new_brokers = SmallVec::<[i32; 8]>::new();
+        for ids in broker_lists {
             for id in *ids {
                 row.brokers.add(*id);
-                if !known.contains(id) {
-                    new.push(*id);
+                if !old_replicas.contains(id) {
+                    new_brokers.push(*id);
                 }
             }
         }
-        if !new.is_empty() {
-            self.named.add(at, &new);
+        if !new_brokers.is_empty() {
+            self.named.add(slot, &new_brokers);
         }
-        self.last_slot = at;
-        let old = topic.set_row(index, row);
-        match old {
-            Some(old) if old.leader == row.leader => {}
-            // A small topic forgets its former leaders.
+
+        self.last_slot = slot;
+        let old_row = topic.set_row(index, row);
+        match old_row {
+            Some(old_row) if old_row.leader == row.leader => {}
+            // A Bloom filter cannot remove the old leader, but that of a small topic is cheap to
+            // rebuild.
             Some(_) if topic.first_rows().len() == topic.len() => {
-                let mut bits = TopicBits::EMPTY;
-                topic.first_rows().iter().for_each(|it| bits.add(it.leader));
-                self.leaders.set(at, bits);
+                let mut leaders = TopicBits::EMPTY;
+                topic
+                    .first_rows()
+                    .iter()
+                    .for_each(|row| leaders.add(row.leader));
+                self.leaders.set(slot, leaders);
             }
-            _ => self.leaders.add(at, &[row.leader]),
+            _ => self.leaders.add(slot, &[row.leader]),
         }
+
         let pools = &self.pools;
-        let new = Partition { row: &row, pools };
-        match &old {
-            None => self.tallies.count(at, std::iter::once(new), 1),
-            Some(row) => self.tallies.change(at, Partition { row, pools }, new),
+        let new_partition = Partition { row: &row, pools };
+        match &old_row {
+            None => self.tallies.count(slot, std::iter::once(new_partition), 1),
+            Some(row) => self
+                .tallies
+                .change(slot, Partition { row, pools }, new_partition),
         }
     }
 
@@ -258,7 +288,7 @@ impl Topics {
         self.slot(self.find_name(name)?)
     }
 
-    /// The topics of both in each slot in unshared memory.
+    /// For each slot whose memory `self` and `other` do not share, the topic that each has there.
     pub(super) fn differing<'a>(
         &'a self,
         other: &'a Self,
@@ -266,13 +296,13 @@ impl Topics {
         self.slots.differing(&other.slots)
     }
 
-    /// Whether both share all memory.
+    /// Whether `self` and `other` share the memory of all their topics.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         self.slots.is_same(&other.slots)
     }
 }
 
-/// The progress of a sweep.
+/// The progress of a sweep, which removes unused values from the pools.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Sweep {
     /// No sweep is running.

@@ -15,25 +15,25 @@ pub struct TopicRef<'a> {
 }
 
 impl<'a> TopicRef<'a> {
-    /// The name.
+    /// The name of the topic.
     #[must_use]
     pub fn name(self) -> &'a str {
         &self.topic.name
     }
 
-    /// The name, without a copy.
+    /// The name of the topic, as a pointer that shares the image's string.
     #[must_use]
     pub fn shared_name(self) -> std::sync::Arc<str> {
         self.topic.name.clone()
     }
 
-    /// The id.
+    /// The id of the topic.
     #[must_use]
     pub fn id(self) -> Uuid {
         self.topic.id
     }
 
-    /// The topic's own configuration; `None` if no key is set.
+    /// The dynamic configs of the topic; `None` if it has none.
     #[must_use]
     pub const fn config(self) -> Option<&'a ConfigMap> {
         self.topic.config.as_ref()
@@ -72,19 +72,19 @@ pub struct Partition<'a> {
     pub(super) pools: &'a Pools,
 }
 
-/// Without the pools, which hold the lists of all partitions.
-type Ids = smallvec::SmallVec<[i32; 4]>;
+/// A list of broker ids that needs no pool.
+type BrokerIds = smallvec::SmallVec<[i32; 4]>;
 
-/// A [`Partition`] that outlives its image.
+/// A copy of a [`Partition`] that can outlive its image.
 #[derive(Clone, Debug, Default)]
 pub struct PartitionValue {
-    pub replicas: Ids,
+    pub replicas: BrokerIds,
     pub directories: Directories,
-    pub isr: Ids,
-    pub adding: Ids,
-    pub removing: Ids,
-    pub elr: Ids,
-    pub last_known_elr: Ids,
+    pub isr: BrokerIds,
+    pub adding: BrokerIds,
+    pub removing: BrokerIds,
+    pub elr: BrokerIds,
+    pub last_known_elr: BrokerIds,
     pub leader: i32,
     pub leader_epoch: i32,
     pub partition_epoch: i32,
@@ -92,23 +92,24 @@ pub struct PartitionValue {
 }
 
 impl From<Partition<'_>> for PartitionValue {
-    fn from(it: Partition<'_>) -> Self {
+    fn from(partition: Partition<'_>) -> Self {
         Self {
-            replicas: it.replicas().into(),
-            directories: it.directories(),
-            isr: it.isr().into(),
-            adding: it.adding().into(),
-            removing: it.removing().into(),
-            elr: it.elr().into(),
-            last_known_elr: it.last_known_elr().into(),
-            leader: it.leader(),
-            leader_epoch: it.leader_epoch(),
-            partition_epoch: it.partition_epoch(),
-            recovering: it.recovering(),
+            replicas: partition.replicas().into(),
+            directories: partition.directories(),
+            isr: partition.isr().into(),
+            adding: partition.adding().into(),
+            removing: partition.removing().into(),
+            elr: partition.elr().into(),
+            last_known_elr: partition.last_known_elr().into(),
+            leader: partition.leader(),
+            leader_epoch: partition.leader_epoch(),
+            partition_epoch: partition.partition_epoch(),
+            recovering: partition.recovering(),
         }
     }
 }
 
+/// Prints the values without the pools, which hold the lists of all partitions.
 impl std::fmt::Debug for Partition<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         PartitionValue::from(*self).fmt(f)
@@ -116,14 +117,16 @@ impl std::fmt::Debug for Partition<'_> {
 }
 
 impl<'a> Partition<'a> {
-    /// Mostly a no needs no look at the list.
+    /// Whether `broker` has a replica of the partition. The Bloom filter rules out most other
+    /// brokers without reading the list of replicas.
     #[inline]
     #[must_use]
     pub fn has_replica(self, broker: i32) -> bool {
         self.row.brokers.may_contain(broker) && self.replicas().contains(&broker)
     }
 
-    /// Partitions of one image with the same shape differ at most in their epochs.
+    /// A cheap key for the state of the partition: two partitions of one image with the same key
+    /// differ at most in their epochs.
     #[must_use]
     pub const fn shape(self) -> [u32; 4] {
         let row = self.row;
@@ -147,13 +150,16 @@ impl<'a> Partition<'a> {
         }
     }
 
-    /// The log directory of each replica, in the order of [`Self::replicas`] (KIP-858). A record
-    /// without directories means "migrating" for each.
+    /// The log directory of each replica, in the order of [`Self::replicas`] (KIP-858). After a
+    /// record without directories, each replica has `DIR_MIGRATING`.
     #[must_use]
     pub fn directories(self) -> Directories {
-        let (known, replicas) = (&self.pools.known_directories, self.replicas().iter());
+        let known_directories = &self.pools.known_directories;
+        let replicas = self.replicas().iter();
         let pairs = replicas.zip(self.pools.directories.value(self.rest().directories));
-        pairs.map(|(id, place)| known.id(*id, *place)).collect()
+        pairs
+            .map(|(broker, place)| known_directories.id(*broker, *place))
+            .collect()
     }
 
     /// Replicas that a reassignment adds; [`Self::replicas`] contains them.
@@ -173,11 +179,12 @@ impl<'a> Partition<'a> {
     /// The replicas that stay after a reassignment.
     #[inline]
     pub fn kept_replicas(self) -> impl Iterator<Item = i32> {
-        let (all, removing) = (self.replicas().iter().copied(), self.removing());
-        all.filter(move |id| !removing.contains(id))
+        let replicas = self.replicas().iter().copied();
+        let removing = self.removing();
+        replicas.filter(move |id| !removing.contains(id))
     }
 
-    /// Eligible leader replicas (KIP-966).
+    /// The eligible leader replicas (KIP-966).
     #[must_use]
     #[inline]
     pub fn elr(self) -> &'a [i32] {
@@ -191,19 +198,19 @@ impl<'a> Partition<'a> {
         self.pools.list(self.rest().last_known_elr)
     }
 
-    /// The leader's id, -1 for none.
+    /// The broker id of the leader, or -1 if there is none.
     #[must_use]
     pub fn leader(self) -> i32 {
         self.row.leader
     }
 
-    /// Incremented by every change with a leader.
+    /// The leader epoch, which every change record with a leader increments.
     #[must_use]
     pub fn leader_epoch(self) -> i32 {
         self.row.leader_epoch
     }
 
-    /// Incremented by every change.
+    /// The partition epoch, which every change record increments.
     #[must_use]
     pub fn partition_epoch(self) -> i32 {
         self.row.partition_epoch
@@ -242,17 +249,17 @@ impl<'a> Partition<'a> {
     /// The directory of the replica on `broker`.
     #[must_use]
     pub fn directory_of(self, broker: i32) -> Option<Uuid> {
-        let at = self.replicas().iter().position(|id| *id == broker)?;
+        let position = self.replicas().iter().position(|id| *id == broker)?;
         let place = self
             .pools
             .directories
             .value(self.rest().directories)
-            .get(at)?;
+            .get(position)?;
         Some(self.pools.known_directories.id(broker, *place))
     }
 
-    /// Whether the partition has a leader, its ISR is its list of replicas, and no reassignment
-    /// runs. Reads no list.
+    /// Whether the partition has a leader, its ISR is its list of replicas, and no reassignment is
+    /// running. This is fast, because it reads no list.
     #[must_use]
     #[inline]
     pub fn is_whole(self) -> bool {
@@ -273,7 +280,8 @@ impl<'a> Partition<'a> {
 
 impl PartialEq for Partition<'_> {
     fn eq(&self, other: &Self) -> bool {
-        // Every change raises the partition epoch.
+        // Every change raises the partition epoch, so most differences show in the first
+        // comparison.
         self.partition_epoch() == other.partition_epoch()
             && self.replicas() == other.replicas()
             && self.isr() == other.isr()

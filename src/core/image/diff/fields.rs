@@ -5,27 +5,27 @@ use super::super::{Broker, Partition};
 /// A field of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PartitionField {
-    /// [`Partition::replicas`].
+    /// The assigned replicas ([`Partition::replicas`]).
     Replicas,
-    /// [`Partition::isr`].
+    /// The in-sync replicas ([`Partition::isr`]).
     Isr,
-    /// [`Partition::adding`].
+    /// The replicas that a reassignment adds ([`Partition::adding`]).
     Adding,
-    /// [`Partition::removing`].
+    /// The replicas that a reassignment removes ([`Partition::removing`]).
     Removing,
-    /// [`Partition::elr`].
+    /// The eligible leader replicas ([`Partition::elr`]).
     Elr,
-    /// [`Partition::last_known_elr`].
+    /// The last known eligible leader replicas ([`Partition::last_known_elr`]).
     LastKnownElr,
-    /// [`Partition::directories`].
+    /// The log directories of the replicas ([`Partition::directories`]).
     Directories,
-    /// [`Partition::leader`].
+    /// The partition's leader ([`Partition::leader`]).
     Leader,
-    /// [`Partition::leader_epoch`].
+    /// The leader epoch ([`Partition::leader_epoch`]).
     LeaderEpoch,
-    /// [`Partition::partition_epoch`].
+    /// The partition epoch ([`Partition::partition_epoch`]).
     PartitionEpoch,
-    /// [`Partition::recovering`].
+    /// The leader recovery state ([`Partition::recovering`]).
     Recovering,
 }
 
@@ -33,22 +33,30 @@ impl PartitionField {
     /// The fields that differ, in the order of the variants.
     #[must_use]
     pub fn between(before: Partition<'_>, after: Partition<'_>) -> Vec<Self> {
-        let (a, b) = (before, after);
-        only_true([
-            (Self::Replicas, a.replicas() != b.replicas()),
-            (Self::Isr, a.isr() != b.isr()),
-            (Self::Adding, a.adding() != b.adding()),
-            (Self::Removing, a.removing() != b.removing()),
-            (Self::Elr, a.elr() != b.elr()),
-            (Self::LastKnownElr, a.last_known_elr() != b.last_known_elr()),
-            (Self::Directories, a.directories() != b.directories()),
-            (Self::Leader, a.leader() != b.leader()),
-            (Self::LeaderEpoch, a.leader_epoch() != b.leader_epoch()),
+        differing_fields([
+            (Self::Replicas, before.replicas() != after.replicas()),
+            (Self::Isr, before.isr() != after.isr()),
+            (Self::Adding, before.adding() != after.adding()),
+            (Self::Removing, before.removing() != after.removing()),
+            (Self::Elr, before.elr() != after.elr()),
+            (
+                Self::LastKnownElr,
+                before.last_known_elr() != after.last_known_elr(),
+            ),
+            (
+                Self::Directories,
+                before.directories() != after.directories(),
+            ),
+            (Self::Leader, before.leader() != after.leader()),
+            (
+                Self::LeaderEpoch,
+                before.leader_epoch() != after.leader_epoch(),
+            ),
             (
                 Self::PartitionEpoch,
-                a.partition_epoch() != b.partition_epoch(),
+                before.partition_epoch() != after.partition_epoch(),
             ),
-            (Self::Recovering, a.recovering() != b.recovering()),
+            (Self::Recovering, before.recovering() != after.recovering()),
         ])
     }
 }
@@ -56,25 +64,25 @@ impl PartitionField {
 /// A field of a broker registration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum BrokerField {
-    /// [`Broker::epoch`].
+    /// The broker epoch ([`Broker::epoch`]).
     Epoch,
-    /// [`Broker::incarnation`].
+    /// The id of the broker's process ([`Broker::incarnation`]).
     Incarnation,
-    /// [`Broker::endpoints`].
+    /// The broker's listeners ([`Broker::endpoints`]).
     Endpoints,
-    /// [`Broker::features`].
+    /// The supported feature levels ([`Broker::features`]).
     Features,
-    /// [`Broker::rack`].
+    /// The broker's rack ([`Broker::rack`]).
     Rack,
-    /// [`Broker::fenced`].
+    /// Whether the broker is fenced ([`Broker::fenced`]).
     Fenced,
-    /// [`Broker::in_controlled_shutdown`].
+    /// Whether the broker is in controlled shutdown ([`Broker::in_controlled_shutdown`]).
     InControlledShutdown,
-    /// [`Broker::is_migrating`].
+    /// Whether the broker is migrating from ZooKeeper ([`Broker::is_migrating`]).
     IsMigrating,
-    /// [`Broker::directories`].
+    /// The online log directories ([`Broker::directories`]).
     Directories,
-    /// [`Broker::cordoned`].
+    /// The cordoned log directories ([`Broker::cordoned`]).
     Cordoned,
 }
 
@@ -82,26 +90,25 @@ impl BrokerField {
     /// The fields that differ, in the order of the variants.
     #[must_use]
     pub fn between(before: &Broker, after: &Broker) -> Vec<Self> {
-        let (a, b) = (before, after);
-        only_true([
-            (Self::Epoch, a.epoch != b.epoch),
-            (Self::Incarnation, a.incarnation != b.incarnation),
-            (Self::Endpoints, a.endpoints != b.endpoints),
-            (Self::Features, a.features != b.features),
-            (Self::Rack, a.rack != b.rack),
-            (Self::Fenced, a.fenced != b.fenced),
+        differing_fields([
+            (Self::Epoch, before.epoch != after.epoch),
+            (Self::Incarnation, before.incarnation != after.incarnation),
+            (Self::Endpoints, before.endpoints != after.endpoints),
+            (Self::Features, before.features != after.features),
+            (Self::Rack, before.rack != after.rack),
+            (Self::Fenced, before.fenced != after.fenced),
             (
                 Self::InControlledShutdown,
-                a.in_controlled_shutdown != b.in_controlled_shutdown,
+                before.in_controlled_shutdown != after.in_controlled_shutdown,
             ),
-            (Self::IsMigrating, a.is_migrating != b.is_migrating),
-            (Self::Directories, a.directories != b.directories),
-            (Self::Cordoned, a.cordoned != b.cordoned),
+            (Self::IsMigrating, before.is_migrating != after.is_migrating),
+            (Self::Directories, before.directories != after.directories),
+            (Self::Cordoned, before.cordoned != after.cordoned),
         ])
     }
 }
 
-fn only_true<T, const N: usize>(all: [(T, bool); N]) -> Vec<T> {
-    let differing = all.into_iter().filter(|(_, differs)| *differs);
+fn differing_fields<T, const N: usize>(comparisons: [(T, bool); N]) -> Vec<T> {
+    let differing = comparisons.into_iter().filter(|(_, differs)| *differs);
     differing.map(|(field, _)| field).collect()
 }

@@ -28,50 +28,51 @@ use super::{
 };
 use crate::types::{NodeId, Offset};
 
-/// A quota of an entity.
+/// Identifies one quota of one entity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct QuotaKey<'a> {
-    /// The entity.
+    /// The user, client id or IP address that has the quota.
     pub entity: &'a QuotaEntity,
-    /// The key of the quota.
+    /// The key of the quota, such as `producer_byte_rate`.
     pub key: &'a str,
 }
 
 /// An open metadata transaction (KIP-868).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenTransaction<'a> {
-    /// The offset of the record that began it.
+    /// The offset of the record that began the transaction.
     pub begin: Offset,
-    /// Its name.
+    /// The name of the transaction, if it has one.
     pub name: Option<&'a str>,
 }
 
-/// The difference between two images; see the module. Each list is in order of its keys.
+/// The difference between two images. Each list is sorted by its keys.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Diff<'a> {
-    /// Finalized features by name, including `metadata.version`.
+    /// The changed finalized features by name, including `metadata.version`.
     pub features: Vec<Change<&'a str, i16>>,
-    /// The state of a migration from ZooKeeper.
+    /// The change of the state of a migration from ZooKeeper.
     pub zk_migration: Option<Change<(), ZkMigration>>,
-    /// Brokers; [`BrokerField::between`] lists the changed fields.
+    /// The changed broker registrations. [`BrokerField::between`] lists the changed fields.
     pub brokers: Vec<Change<NodeId, &'a Broker>>,
-    /// Controllers.
+    /// The changed controller registrations.
     pub controllers: Vec<Change<NodeId, &'a Controller>>,
-    /// Topics with the partitions that differ, by name.
+    /// The changed topics by name, each with the partitions that differ.
     pub topics: Vec<TopicChange<'a>>,
-    /// Configurations by key, including those of deleted topics.
+    /// The changed configs, including those of deleted topics.
     pub configs: Vec<Change<ConfigKey<'a>, &'a str>>,
-    /// Client quotas by key.
+    /// The changed client quotas.
     pub quotas: Vec<Change<QuotaKey<'a>, f64>>,
-    /// The first unused producer id.
+    /// The change of the first unused producer id.
     pub next_producer_id: Option<Change<(), i64>>,
-    /// Access control entries by id.
+    /// The changed ACLs by id.
     pub acls: Vec<Change<Uuid, &'a Acl>>,
-    /// SCRAM credentials, by user and mechanism.
+    /// The changed SCRAM credentials, by user and mechanism.
     pub scram: Vec<Change<&'a ScramKey, &'a ScramCredential>>,
-    /// Delegation tokens, by id.
+    /// The changed delegation tokens by id.
     pub tokens: Vec<Change<&'a str, &'a DelegationToken>>,
-    /// The open transaction. It also differs if the images before it differ.
+    /// The change of the open transaction. It also counts as changed if the images from before the
+    /// transaction differ.
     pub transaction: Option<Change<(), OpenTransaction<'a>>>,
 }
 
@@ -92,12 +93,13 @@ impl Image {
         diff
     }
 
-    /// The same with the topics in the order of storage, in which they are faster to read.
+    /// Like [`Self::diff`], but with the topics in the order of their slots, in which they are
+    /// faster to read.
     #[must_use]
     pub fn diff_unordered<'a>(&'a self, after: &'a Self) -> Diff<'a> {
         Diff {
             features: self.diff_features(after),
-            zk_migration: single(Some(self.zk_migration), Some(after.zk_migration)),
+            zk_migration: value_change(Some(self.zk_migration), Some(after.zk_migration)),
             brokers: self.diff_brokers(after),
             controllers: merge(&self.controllers, &after.controllers, |a, b| a == b)
                 .map(|change| change.map_key(|id| *id))
@@ -105,7 +107,7 @@ impl Image {
             topics: topics::diff(self, after),
             configs: self.configs.diff(&after.configs),
             quotas: self.diff_quotas(after),
-            next_producer_id: single(self.next_producer_id, after.next_producer_id),
+            next_producer_id: value_change(self.next_producer_id, after.next_producer_id),
             acls: merge_unshared(self.acls.by_id(), after.acls.by_id(), |a, b| a == b)
                 .map(|change| change.map_key(|id| *id).map_values(|acl| &**acl))
                 .collect(),
@@ -118,46 +120,53 @@ impl Image {
     }
 
     fn diff_features<'a>(&'a self, after: &'a Self) -> Vec<Change<&'a str, i16>> {
-        let (old, new) = (&self.features, &after.features);
-        let level = |known: &super::Features| known.metadata_version().map(|version| version.0);
-        let first = single(level(old), level(new))
+        let old = &self.features;
+        let new = &after.features;
+        let level =
+            |features: &super::Features| features.metadata_version().map(|version| version.0);
+        let metadata_version_change = value_change(level(old), level(new))
             .map(|change| change.map_key(|()| crate::types::features::METADATA_VERSION));
-        let others = merge(&old.others, &new.others, |a, b| a == b)
+        let other_changes = merge(&old.others, &new.others, |a, b| a == b)
             .map(|change| change.map_key(String::as_str).map_values(|level| *level));
-        let mut all: Vec<_> = first.into_iter().chain(others).collect();
-        all.sort_unstable_by_key(|change| change.key);
-        all
+
+        let mut changes: Vec<_> = metadata_version_change
+            .into_iter()
+            .chain(other_changes)
+            .collect();
+        changes.sort_unstable_by_key(|change| change.key);
+        changes
     }
 
     fn diff_brokers<'a>(&'a self, after: &'a Self) -> Vec<Change<NodeId, &'a Broker>> {
         if Arc::ptr_eq(&self.brokers, &after.brokers) {
             return Vec::new();
         }
-        let same = |a: &Arc<Broker>, b: &Arc<Broker>| Arc::ptr_eq(a, b) || a == b;
-        merge(&self.brokers, &after.brokers, same)
+        let is_same = |a: &Arc<Broker>, b: &Arc<Broker>| Arc::ptr_eq(a, b) || a == b;
+        merge(&self.brokers, &after.brokers, is_same)
             .map(|change| change.map_key(|id| *id).map_values(|broker| &**broker))
             .collect()
     }
 
     fn diff_quotas<'a>(&'a self, after: &'a Self) -> Vec<Change<QuotaKey<'a>, f64>> {
-        let none = super::quotas::NO_VALUES;
+        let no_values = super::quotas::NO_VALUES;
         let entities = merge_unshared(&self.quotas, &after.quotas, super::quotas::same_values);
         entities
             .flat_map(|Change { key, before, after }| {
-                let (before, after) = (before.unwrap_or(none), after.unwrap_or(none));
+                let before = before.unwrap_or(no_values);
+                let after = after.unwrap_or(no_values);
                 merge(before, after, super::quotas::same_value).map(move |change| {
-                    let quota = |name: &'a String| QuotaKey {
+                    let quota_key = |name: &'a String| QuotaKey {
                         entity: key,
                         key: name,
                     };
-                    change.map_key(quota).map_values(|value| *value)
+                    change.map_key(quota_key).map_values(|value| *value)
                 })
             })
             .collect()
     }
 
     fn diff_transaction<'a>(&'a self, after: &'a Self) -> Option<Change<(), OpenTransaction<'a>>> {
-        let same = match (&self.transaction, &after.transaction) {
+        let is_same = match (&self.transaction, &after.transaction) {
             (None, None) => true,
             (Some(old), Some(new)) => {
                 Arc::ptr_eq(old, new)
@@ -167,22 +176,22 @@ impl Image {
             }
             (Some(_), None) | (None, Some(_)) => false,
         };
-        (!same).then(|| Change {
+        (!is_same).then(|| Change {
             key: (),
-            before: self.shown_transaction(),
-            after: after.shown_transaction(),
+            before: self.transaction_summary(),
+            after: after.transaction_summary(),
         })
     }
 
-    fn shown_transaction(&self) -> Option<OpenTransaction<'_>> {
+    fn transaction_summary(&self) -> Option<OpenTransaction<'_>> {
         let begin = self.open_transaction()?;
         let name = self.open_transaction_name();
         Some(OpenTransaction { begin, name })
     }
 }
 
-/// The change of a single value.
-fn single<V: PartialEq>(before: Option<V>, after: Option<V>) -> Option<Change<(), V>> {
+/// The change of a single value, or `None` if it is unchanged.
+fn value_change<V: PartialEq>(before: Option<V>, after: Option<V>) -> Option<Change<(), V>> {
     (before != after).then_some(Change {
         key: (),
         before,

@@ -10,11 +10,11 @@ use crate::types::PartitionId;
 /// The kind of change of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TopicChangeKind {
-    /// Only the second image has it.
+    /// Only the second image has the topic.
     Created,
-    /// Only the first image has it.
+    /// Only the first image has the topic.
     Deleted,
-    /// Another topic (with another id) has this name now.
+    /// The second image has a topic with the same name, but another id.
     Recreated,
     /// Partitions of the topic differ.
     Changed,
@@ -23,7 +23,7 @@ pub enum TopicChangeKind {
 /// A changed topic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicChange<'a> {
-    /// Its name.
+    /// The name of the topic.
     pub name: &'a str,
     /// The topic in the first image.
     pub before: Option<TopicRef<'a>>,
@@ -51,16 +51,24 @@ impl TopicChange<'_> {
 /// so a topic with the same name in the other image cannot be in a shared slot.
 pub(super) fn diff<'a>(old: &'a Image, new: &'a Image) -> Vec<TopicChange<'a>> {
     let mut changes = Vec::new();
-    let has_same_ids = old.topics.pools.is_prefix_of(&new.topics.pools);
+    let has_same_pool_ids = old.topics.pools.is_prefix_of(&new.topics.pools);
     for (before, after) in old.topics.differing(&new.topics) {
         if let Some(before) = before {
-            let namesake = match after {
-                // Mostly it is in the same slot.
+            let with_same_name = match after {
+                // Usually the topic is still in the same slot.
                 Some(topic) if topic.name == before.name => Some(topic),
                 _ => new.topics.by_name(&before.name),
             };
-            changes.extend(compare(old, new, before, namesake, has_same_ids));
+            changes.extend(compare_topic(
+                old,
+                new,
+                before,
+                with_same_name,
+                has_same_pool_ids,
+            ));
         }
+
+        // A topic whose name the old image also has is reported with that old topic.
         if let Some(after) = after
             && before.is_none_or(|before| before.name != after.name)
             && old.topics.by_name(&after.name).is_none()
@@ -77,16 +85,18 @@ pub(super) fn diff<'a>(old: &'a Image, new: &'a Image) -> Vec<TopicChange<'a>> {
     changes
 }
 
-fn compare<'a>(
+/// The change from the topic `before` to `after`, the topic with its name in the new image. `None`
+/// if they are equal.
+fn compare_topic<'a>(
     old: &'a Image,
     new: &'a Image,
     before: &'a Topic,
     after: Option<&'a Topic>,
-    has_same_ids: bool,
+    has_same_pool_ids: bool,
 ) -> Option<TopicChange<'a>> {
     let partitions = match after {
         Some(after) if after.id == before.id => {
-            let partitions = compare_partitions(old, new, before, after, has_same_ids);
+            let partitions = compare_partitions(old, new, before, after, has_same_pool_ids);
             if partitions.is_empty() {
                 return None;
             }
@@ -102,27 +112,30 @@ fn compare<'a>(
     })
 }
 
-/// Most rows of a copied chunk are unchanged. If the images have the same ids, those rows are equal
-/// without a look at their lists.
+/// The partitions that differ between two states of a topic. Most rows of a copied chunk are
+/// unchanged. If the pool ids mean the same in both images, equal rows need no comparison of their
+/// lists.
 fn compare_partitions<'a>(
     old: &'a Image,
     new: &'a Image,
     before: &'a Topic,
     after: &'a Topic,
-    has_same_ids: bool,
+    has_same_pool_ids: bool,
 ) -> Vec<Change<PartitionId, Partition<'a>>> {
-    let (old, new) = (old.view(before), new.view(after));
+    let old_topic = old.view(before);
+    let new_topic = new.view(after);
     let mut indexes: SmallVec<[i32; 32]> = before.differing(after).collect();
     indexes.sort_unstable();
     indexes.dedup();
+
     let pairs = indexes.into_iter().map(PartitionId).map(|key| Change {
         key,
-        before: old.partition(key),
-        after: new.partition(key),
+        before: old_topic.partition(key),
+        after: new_topic.partition(key),
     });
     let differs = |change: &Change<PartitionId, Partition<'_>>| match (change.before, change.after)
     {
-        (Some(before), Some(after)) if has_same_ids && before.row == after.row => false,
+        (Some(before), Some(after)) if has_same_pool_ids && before.row == after.row => false,
         (before, after) => before != after,
     };
     pairs.filter(differs).collect()

@@ -1,8 +1,8 @@
 //! A copy-on-write hash index from hashes to positions in a table.
 //!
 //! The index does not contain keys: the caller checks which position is the right one. It has
-//! [`GROUP`] groups of [`GROUP`] shards, so that a change of a fork copies one shard and two short
-//! lists of pointers. It cannot be iterated, so nothing depends on its order.
+//! [`FAN_OUT`] groups of [`FAN_OUT`] shards, so that a change of a fork copies one shard and two
+//! short lists of pointers. It cannot be iterated, so nothing depends on its order.
 
 use std::hash::{BuildHasher as _, Hash};
 use std::sync::Arc;
@@ -11,20 +11,20 @@ use foldhash::quality::FixedState;
 
 /// The number of groups, and of shards in a group. A change copies two lists of this length and one
 /// shard.
-const GROUP: usize = 16;
+const FAN_OUT: usize = 16;
 
 /// The hash of a key, which is the same in every process of one build.
 pub(in crate::image) fn hash_of<K: Hash + ?Sized>(key: &K) -> u64 {
     FixedState::default().hash_one(key)
 }
 
-/// See the module.
+/// A hash index from the hashes of keys to their positions in a table.
 #[derive(Clone, Debug)]
 pub(in crate::image) struct Index {
-    groups: Arc<[Group; GROUP]>,
+    groups: Arc<[Group; FAN_OUT]>,
 }
 
-type Group = Arc<[Arc<Shard>; GROUP]>;
+type Group = Arc<[Arc<Shard>; FAN_OUT]>;
 
 impl Default for Index {
     fn default() -> Self {
@@ -38,19 +38,20 @@ impl Default for Index {
 }
 
 impl Index {
+    /// Whether both indexes share all their memory.
     pub(in crate::image) fn is_same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.groups, &other.groups)
     }
 
-    /// The first position with this hash for which `is_it` is true.
+    /// The first position with this hash for which `is_match` is true.
     pub(in crate::image) fn find(
         &self,
         hash: u64,
-        is_it: impl FnMut(usize) -> bool,
+        is_match: impl FnMut(usize) -> bool,
     ) -> Option<usize> {
         self.shard(hash)
             .positions(tag_of(hash))
-            .find_position(is_it)
+            .find_position(is_match)
     }
 
     /// All positions with this hash, and possibly a few others.
@@ -58,7 +59,8 @@ impl Index {
         self.shard(hash).positions(tag_of(hash))
     }
 
-    /// The positions that `other` lacks, or has for another hash. Skips shared memory.
+    /// The positions that `other` lacks, or has for another hash. Memory that both share is not
+    /// compared.
     pub(in crate::image) fn only_here<'a>(
         &'a self,
         other: &'a Self,
@@ -67,12 +69,15 @@ impl Index {
         let groups = groups.filter(|(ours, theirs)| !Arc::ptr_eq(ours, theirs));
         let shards = groups.flat_map(|(ours, theirs)| ours.iter().zip(&**theirs));
         let shards = shards.filter(|(ours, theirs)| !Arc::ptr_eq(ours, theirs));
+
         shards.flat_map(|(ours, theirs)| {
-            let used = ours.slots.iter().filter(|entry| entry.position != 0);
-            used.filter_map(|entry| {
-                let own = entry.position as usize - 1;
+            let used_entries = ours.slots.iter().filter(|entry| entry.position != 0);
+            used_entries.filter_map(|entry| {
+                let our_position = entry.position as usize - 1;
                 let mut candidates = theirs.positions(entry.tag);
-                candidates.all(|position| position != own).then_some(own)
+                candidates
+                    .all(|position| position != our_position)
+                    .then_some(our_position)
             })
         })
     }
@@ -81,11 +86,11 @@ impl Index {
     #[inline]
     pub(in crate::image) fn preload(&self, hash: u64) {
         let slots = &self.shard(hash).slots;
-        let home = slots.get(home_of(tag_of(hash), slots.len()));
-        std::hint::black_box(home.map(|it| it.tag));
+        let home_entry = slots.get(home_slot(tag_of(hash), slots.len()));
+        std::hint::black_box(home_entry.map(|entry| entry.tag));
     }
 
-    /// Adds a new position.
+    /// Adds a position with this hash, which must not be in the index yet.
     pub(in crate::image) fn insert(&mut self, hash: u64, position: usize) {
         let position = u32::try_from(position).expect("tables hold fewer than 2^32 rows");
         self.shard_mut(hash).insert(Entry {
@@ -94,59 +99,61 @@ impl Index {
         });
     }
 
-    /// Removes a position.
+    /// Removes a position that was added with this hash.
     pub(in crate::image) fn remove(&mut self, hash: u64, position: usize) {
         self.shard_mut(hash).remove(tag_of(hash), position);
     }
 
     fn shard(&self, hash: u64) -> &Shard {
-        let (group, shard) = place_of(hash);
+        let (group, shard) = shard_of(hash);
         &self.groups[group][shard]
     }
 
     fn shard_mut(&mut self, hash: u64) -> &mut Shard {
-        let (group, shard) = place_of(hash);
+        let (group, shard) = shard_of(hash);
         let group = &mut Arc::make_mut(&mut self.groups)[group];
         Arc::make_mut(&mut Arc::make_mut(group)[shard])
     }
 }
 
-/// The group, and the shard in it.
-fn place_of(hash: u64) -> (usize, usize) {
+/// The index of the group for a hash, and of the shard in that group.
+fn shard_of(hash: u64) -> (usize, usize) {
     let bits = (hash >> 56) as usize;
-    (bits / GROUP, bits % GROUP)
+    (bits / FAN_OUT, bits % FAN_OUT)
 }
 
+/// The part of a hash that an entry stores.
 fn tag_of(hash: u64) -> u32 {
     hash as u32
 }
 
-/// One slot; `position` is the position plus one, 0 for a free slot.
+/// One slot of a shard.
 #[derive(Clone, Copy, Debug, Default)]
 struct Entry {
     tag: u32,
+    /// The position in the table plus one, or 0 if the slot is free.
     position: u32,
 }
 
-/// Open addressing with linear probing. At most four fifths are used, so that every probe ends. To
-/// save memory it grows by a quarter and does not double.
+/// A hash table with open addressing and linear probing. At most four fifths of its slots are used,
+/// so that every probe ends. To save memory, it grows by a quarter and does not double.
 #[derive(Clone, Debug, Default)]
 struct Shard {
     slots: Vec<Entry>,
     used: usize,
 }
 
-/// The home slot of a tag.
-fn home_of(tag: u32, slots: usize) -> usize {
-    ((u64::from(tag) * slots as u64) >> 32) as usize
+/// The slot at which the probe for a tag begins.
+fn home_slot(tag: u32, slot_count: usize) -> usize {
+    ((u64::from(tag) * slot_count as u64) >> 32) as usize
 }
 
 /// The number of steps from one slot to another, with wrap-around.
-fn steps(from: usize, to: usize, slots: usize) -> usize {
+fn probe_distance(from: usize, to: usize, slot_count: usize) -> usize {
     if to >= from {
         to - from
     } else {
-        to + slots - from
+        to + slot_count - from
     }
 }
 
@@ -155,81 +162,85 @@ impl Shard {
         Positions {
             slots: &self.slots,
             tag,
-            at: home_of(tag, self.slots.len()),
+            slot: home_slot(tag, self.slots.len()),
         }
     }
 
     fn insert(&mut self, entry: Entry) {
-        let slots = self.slots.len();
-        if (self.used + 1) * 5 > slots * 4 {
-            let larger = vec![Entry::default(); (slots * 5 / 4).max(slots + 4)];
+        let slot_count = self.slots.len();
+        if (self.used + 1) * 5 > slot_count * 4 {
+            let larger = vec![Entry::default(); (slot_count * 5 / 4).max(slot_count + 4)];
             let old = std::mem::replace(&mut self.slots, larger);
             for entry in old.into_iter().filter(|entry| entry.position != 0) {
                 self.place(entry);
             }
         }
+
         self.place(entry);
         self.used += 1;
     }
 
+    /// Stores an entry in the first free slot from its home slot on.
     fn place(&mut self, entry: Entry) {
-        let mut at = home_of(entry.tag, self.slots.len());
-        while self.slots[at].position != 0 {
-            at = self.next(at);
+        let mut slot = home_slot(entry.tag, self.slots.len());
+        while self.slots[slot].position != 0 {
+            slot = self.next_slot(slot);
         }
-        self.slots[at] = entry;
+        self.slots[slot] = entry;
     }
 
-    fn next(&self, at: usize) -> usize {
-        if at + 1 == self.slots.len() {
+    fn next_slot(&self, slot: usize) -> usize {
+        if slot + 1 == self.slots.len() {
             0
         } else {
-            at + 1
+            slot + 1
         }
     }
 
     fn remove(&mut self, tag: u32, position: usize) {
-        let slots = self.slots.len();
-        if slots == 0 {
+        let slot_count = self.slots.len();
+        if slot_count == 0 {
             return;
         }
-        let mut hole = home_of(tag, slots);
+
+        let mut hole = home_slot(tag, slot_count);
         while self.slots[hole].position as usize != position + 1 {
             if self.slots[hole].position == 0 {
                 return;
             }
-            hole = self.next(hole);
+            hole = self.next_slot(hole);
         }
         self.used -= 1;
+
         // Later entries move into the hole unless that is before their home slot. Otherwise a probe
         // would stop at the hole and miss them.
-        let mut at = hole;
+        let mut slot = hole;
         loop {
-            at = self.next(at);
-            let entry = self.slots[at];
+            slot = self.next_slot(slot);
+            let entry = self.slots[slot];
             if entry.position == 0 {
                 break;
             }
-            let home = home_of(entry.tag, slots);
-            if steps(home, at, slots) >= steps(hole, at, slots) {
+            let home = home_slot(entry.tag, slot_count);
+            if probe_distance(home, slot, slot_count) >= probe_distance(hole, slot, slot_count) {
                 self.slots[hole] = entry;
-                hole = at;
+                hole = slot;
             }
         }
         self.slots[hole] = Entry::default();
     }
 }
 
-/// Iterates from the home slot of a tag to the first free slot.
+/// Iterates over the positions with a tag, from its home slot to the first free slot.
 struct Positions<'a> {
     slots: &'a [Entry],
     tag: u32,
-    at: usize,
+    slot: usize,
 }
 
 impl Positions<'_> {
-    fn find_position(&mut self, mut is_it: impl FnMut(usize) -> bool) -> Option<usize> {
-        self.find(|position| is_it(*position))
+    fn find_position(&mut self, mut is_match: impl FnMut(usize) -> bool) -> Option<usize> {
+        self.find(|position| is_match(*position))
     }
 }
 
@@ -240,15 +251,16 @@ impl Iterator for Positions<'_> {
         if self.slots.is_empty() {
             return None;
         }
+
         loop {
-            if self.at == self.slots.len() {
-                self.at = 0;
+            if self.slot == self.slots.len() {
+                self.slot = 0;
             }
-            let entry = self.slots[self.at];
+            let entry = self.slots[self.slot];
             if entry.position == 0 {
                 return None;
             }
-            self.at += 1;
+            self.slot += 1;
             if entry.tag == self.tag {
                 return Some(entry.position as usize - 1);
             }

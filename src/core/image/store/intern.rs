@@ -1,7 +1,7 @@
-//! Pools that replace shared values of rows by small ids.
+//! Pools of interned values, which let rows store a small id in place of a list.
 //!
-//! Lists are interned in their order, which is visible in records and responses. Equal lists have
-//! one id. Id 0 is the empty value.
+//! Lists keep their order when they are interned, because it is visible in records and responses.
+//! Equal lists have one id. Id 0 is the empty value.
 //!
 //! Uses are not counted. When a pool may have more unused than used values, its owner marks the
 //! used ones and drops the others in small steps; see `sweep`.
@@ -13,28 +13,28 @@ use std::sync::Arc;
 use super::index::{Index, hash_of};
 use super::table::Table;
 
-/// The number of unused values that never starts a sweep.
+/// A pool may always have this many unused values before a sweep starts.
 const SLACK: usize = 1024;
 
-/// Values with their ids.
+/// A set of interned values, each with a small id.
 #[derive(Clone, Debug)]
 pub(in crate::image) struct Pool<T> {
     values: Table<T>,
     index: Index,
-    /// Ids of dropped values, which are reused from the end.
+    /// The ids of dropped values, which are reused from the end of the list.
     free: Arc<Vec<u32>>,
     /// The number of values after the last sweep.
-    kept: usize,
-    /// During a sweep, for every id whether it is marked.
+    len_after_sweep: usize,
+    /// During a sweep, whether each id is marked as used.
     live: Option<Arc<Vec<bool>>>,
-    /// During a sweep, all ids from this one on are checked; otherwise 0.
-    swept: usize,
-    /// The result of the last call of [`Self::intern`]; 0 after a value was dropped.
-    last: u32,
+    /// While a sweep drops values, the lowest id that it has checked. Otherwise 0.
+    swept_from: usize,
+    /// The id that [`Self::intern`] returned last, or 0 after a value was dropped.
+    last_interned: u32,
 }
 
 impl<T> Pool<T> {
-    /// A pool with `first` as id 0.
+    /// Creates a pool in which `first`, the empty value, has id 0.
     pub(in crate::image) fn starting_with<Q: Hash + ?Sized>(first: T) -> Self
     where
         T: Borrow<Q> + Clone,
@@ -43,45 +43,48 @@ impl<T> Pool<T> {
             values: Table::default(),
             index: Index::default(),
             free: Arc::default(),
-            kept: 1,
+            len_after_sweep: 1,
             live: None,
-            swept: 0,
-            last: 0,
+            swept_from: 0,
+            last_interned: 0,
         };
         let hash = hash_of(first.borrow());
         pool.add(hash, first);
         pool
     }
 
-    /// The value of an id from this pool or one that it was cloned from.
+    /// The value of an id from this pool or from one that this pool was cloned from.
     pub(in crate::image) fn value(&self, id: u32) -> &T {
         self.values
             .get(id as usize)
             .expect("sweeps keep what rows hold, and rows hold only ids of their own image's pools")
     }
 
-    /// The id of `value`, which is added if necessary.
+    /// Returns the id of `value`, and adds the value if it is new.
     pub(in crate::image) fn intern<Q>(&mut self, value: &Q) -> u32
     where
         T: Borrow<Q> + Clone + for<'a> From<&'a Q>,
         Q: Hash + Eq + ?Sized,
     {
-        // In a small pool, most records repeat the value of the one before.
-        if self.value(self.last).borrow() == value {
-            self.mark_live(self.last);
-            return self.last;
+        // In a small pool, most records repeat the value of the previous record.
+        if self.value(self.last_interned).borrow() == value {
+            self.mark_live(self.last_interned);
+            return self.last_interned;
         }
+
         let hash = hash_of(value);
         let values = &self.values;
-        let known = self.index.find(hash, |at| {
-            values.get(at).is_some_and(|known| known.borrow() == value)
+        let existing = self.index.find(hash, |position| {
+            values
+                .get(position)
+                .is_some_and(|stored| stored.borrow() == value)
         });
-        let id = match known {
-            Some(at) => at as u32,
+        let id = match existing {
+            Some(position) => position as u32,
             None => self.add(hash, T::from(value)),
         };
         self.mark_live(id);
-        self.last = id;
+        self.last_interned = id;
         id
     }
 
@@ -89,30 +92,32 @@ impl<T> Pool<T> {
     where
         T: Clone,
     {
-        let at = match self.free.is_empty() {
-            true => self.values.push(value),
-            false => {
-                let free = Arc::make_mut(&mut self.free).pop();
-                let at = free.expect("the list is not empty") as usize;
-                *self.values.get_mut(at).expect("free ids are ids") = value;
-                at
-            }
+        let position = if self.free.is_empty() {
+            self.values.push(value)
+        } else {
+            let free_id = Arc::make_mut(&mut self.free).pop();
+            let position = free_id.expect("the list is not empty") as usize;
+            *self.values.get_mut(position).expect("free ids are ids") = value;
+            position
         };
-        self.index.insert(hash, at);
-        u32::try_from(at).expect("a pool holds fewer than 2^32 values")
+
+        self.index.insert(hash, position);
+        u32::try_from(position).expect("a pool holds fewer than 2^32 values")
     }
 
-    /// Whether each id of this pool has the same value in `other`. Reads only unshared memory.
+    /// Whether each id of this pool has the same value in `other`. Memory that both share is not
+    /// compared.
     pub(in crate::image) fn is_prefix_of(&self, other: &Self) -> bool
     where
         T: PartialEq,
     {
-        let (own, others) = (&self.values, &other.values);
-        let is_kept = |at| {
-            own.get(at)
-                .is_none_or(|value| others.get(at) == Some(value))
+        let ours = &self.values;
+        let theirs = &other.values;
+        let has_same_value = |position| {
+            ours.get(position)
+                .is_none_or(|value| theirs.get(position) == Some(value))
         };
-        own.is_same(others) || own.differing(others).all(is_kept)
+        ours.is_same(theirs) || ours.differing(theirs).all(has_same_value)
     }
 
     /// All values by id, with the empty value for unused ids.
@@ -125,15 +130,15 @@ impl<T> Pool<T> {
         self.values.len() - self.free.len()
     }
 
-    /// No id marked.
+    /// A mark for each id of this pool, all unset.
     pub(in crate::image) fn unmarked(&self) -> Vec<bool> {
         vec![false; self.values.len()]
     }
 
-    /// Whether more than half of the values may be unused. `rows` increases the limit, so that a
-    /// sweep over all rows is cheap compared with the new values.
+    /// Whether more than half of the values may be unused. The limit grows with `rows`, so that a
+    /// sweep over all rows is cheap compared with adding the new values.
     pub(in crate::image) fn is_sweep_due(&self, rows: usize) -> bool {
-        self.len() > 2 * self.kept + rows / 16 + SLACK
+        self.len() > 2 * self.len_after_sweep + rows / 16 + SLACK
     }
 
     /// Starts a sweep with only id 0 marked.
@@ -142,32 +147,33 @@ impl<T> Pool<T> {
         self.mark_live(0);
     }
 
-    /// Marks a value, if a sweep is running.
+    /// Marks a value as used, if a sweep is running.
     pub(in crate::image) fn mark_live(&mut self, id: u32) {
         let Some(live) = &mut self.live else {
             return;
         };
-        let at = id as usize;
-        // Avoids a copy of shared marks.
-        if live.get(at).is_some_and(|live| *live) {
+        let position = id as usize;
+        // Marks that a clone shares are not copied if the value is already marked.
+        if live.get(position).is_some_and(|is_live| *is_live) {
             return;
         }
+
         let live = Arc::make_mut(live);
-        if at >= live.len() {
-            live.resize(at + 1, false);
+        if position >= live.len() {
+            live.resize(position + 1, false);
         }
-        live[at] = true;
+        live[position] = true;
     }
 
     /// Whether the value is marked by the current sweep.
     pub(in crate::image) fn is_live(&self, id: usize) -> bool {
         let live = self.live.as_ref();
-        live.is_some_and(|live| live.get(id).is_some_and(|live| *live))
+        live.is_some_and(|live| live.get(id).is_some_and(|is_live| *is_live))
     }
 
-    /// Starts to drop unmarked values.
+    /// Ends the marking, so that [`Self::drop_some`] can drop the unmarked values.
     pub(in crate::image) fn begin_drops(&mut self) {
-        self.swept = self.values.len();
+        self.swept_from = self.values.len();
     }
 
     /// Checks up to `count` values, the newest first, and drops unmarked ones. Returns whether the
@@ -177,45 +183,51 @@ impl<T> Pool<T> {
         T: Borrow<Q> + Clone,
         Q: Hash + Eq + ?Sized,
     {
-        let from = self.swept;
-        self.swept = from.saturating_sub(count);
-        for at in (self.swept..from).rev() {
-            if !self.is_live(at) {
-                self.drop_value(at);
+        let from = self.swept_from;
+        self.swept_from = from.saturating_sub(count);
+        for position in (self.swept_from..from).rev() {
+            if !self.is_live(position) {
+                self.drop_value(position);
             }
         }
-        let done = self.swept == 0;
-        if done && self.live.take().is_some() {
-            self.kept = self.len();
+
+        let is_done = self.swept_from == 0;
+        if is_done && self.live.take().is_some() {
+            self.len_after_sweep = self.len();
         }
-        done
+        is_done
     }
 
-    fn drop_value<Q>(&mut self, at: usize)
+    /// Frees the id of a value, or shortens the pool if it is the last one.
+    fn drop_value<Q>(&mut self, position: usize)
     where
         T: Borrow<Q> + Clone,
         Q: Hash + Eq + ?Sized,
     {
         let empty = self.value(0).clone();
-        let value = self.values.get(at).expect("the walk began at the end");
+        let value = self
+            .values
+            .get(position)
+            .expect("the walk began at the end");
         if value.borrow() == empty.borrow() {
-            // Already free.
+            // This id is already free.
             return;
         }
-        self.index.remove(hash_of(value.borrow()), at);
-        self.last = 0;
-        if at + 1 == self.values.len() {
-            self.values.truncate(at);
+
+        self.index.remove(hash_of(value.borrow()), position);
+        self.last_interned = 0;
+        if position + 1 == self.values.len() {
+            self.values.truncate(position);
             return;
         }
-        let value = self.values.get_mut(at);
+        let value = self.values.get_mut(position);
         *value.expect("the walk began at the end") = empty;
-        Arc::make_mut(&mut self.free).push(at as u32);
+        Arc::make_mut(&mut self.free).push(position as u32);
     }
 
-    /// Whether no marked id is free.
+    /// Whether the pool still has the value of every id that is set in `marked`.
     pub(in crate::image) fn has_all(&self, marked: &[bool]) -> bool {
         let mut free = self.free.iter();
-        free.all(|id| !marked.get(*id as usize).is_some_and(|marked| *marked))
+        free.all(|id| !marked.get(*id as usize).is_some_and(|is_marked| *is_marked))
     }
 }

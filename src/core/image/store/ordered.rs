@@ -11,16 +11,17 @@ use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// Limit of entries in a chunk.
+/// The limit of entries in a chunk.
 const CHUNK: usize = 128;
 /// A chunk with fewer entries is merged with a neighbour if possible.
-const SMALL: usize = CHUNK / 4;
-/// A chunk grows by so many entries: doubling would leave half of the memory unused.
+const SMALL_CHUNK: usize = CHUNK / 4;
+/// The capacity of a chunk grows by this many entries, because doubling would leave half of the
+/// memory unused.
 const GROWTH: usize = 16;
 
 type Chunk<K, V> = Arc<Vec<(K, V)>>;
 
-/// See the module.
+/// A sorted map whose clones share their unchanged chunks.
 #[derive(Clone)]
 pub struct OrderedMap<K, V> {
     chunks: Arc<Vec<Chunk<K, V>>>,
@@ -58,7 +59,7 @@ impl<K: Ord + Clone, V: Clone> FromIterator<(K, V)> for OrderedMap<K, V> {
     }
 }
 
-/// A chunk and an index in it; at the end, the index after the last chunk.
+/// The index of a chunk, and of an entry in it. The end of the map is entry 0 after the last chunk.
 type Position = (usize, usize);
 
 impl<K, V> OrderedMap<K, V> {
@@ -74,7 +75,7 @@ impl<K, V> OrderedMap<K, V> {
         self.len == 0
     }
 
-    /// Whether both share all memory, and so are equal. Equal maps may be in different memory.
+    /// Whether both maps share all their memory, and so are equal. Equal maps need not share it.
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.chunks, &other.chunks)
@@ -104,42 +105,51 @@ impl<K, V> OrderedMap<K, V> {
         let ours = (!self.is_same(other)).then_some(&*self.chunks);
         let mut theirs = other.chunks.iter().peekable();
         let first_key = |chunk: &'a Chunk<K, V>| chunk.first().map(|(key, _)| key);
-        // Both lists ascend, so one pass over them meets each shared chunk.
-        let chunks = ours.into_iter().flatten().filter(move |own| {
+
+        // Both lists of chunks ascend, so one pass over them meets each shared chunk.
+        let chunks = ours.into_iter().flatten().filter(move |our_chunk| {
             let is_passed = |chunk: &&'a Chunk<K, V>| {
-                !Arc::ptr_eq(chunk, own) && first_key(chunk) <= first_key(own)
+                !Arc::ptr_eq(chunk, our_chunk) && first_key(chunk) <= first_key(our_chunk)
             };
             while theirs.next_if(is_passed).is_some() {}
-            theirs.next_if(|chunk| Arc::ptr_eq(chunk, own)).is_none()
+            theirs
+                .next_if(|chunk| Arc::ptr_eq(chunk, our_chunk))
+                .is_none()
         });
         chunks.flat_map(|chunk| chunk.iter().map(|(key, value)| (key, value)))
     }
 
-    /// The last entry for whose key `before` is true. It must be true for all smaller keys, too.
-    pub(in crate::image) fn last(&self, before: impl Fn(&K) -> bool) -> Option<(&K, &V)> {
-        let (chunk, at) = self.locate(before);
-        let found = match at.checked_sub(1) {
-            Some(at) => self.chunks[chunk].get(at),
+    /// The last entry for whose key `is_before` is true. `is_before` must be true for all smaller
+    /// keys too.
+    pub(in crate::image) fn last(&self, is_before: impl Fn(&K) -> bool) -> Option<(&K, &V)> {
+        let (chunk, index) = self.locate(is_before);
+        let entry = match index.checked_sub(1) {
+            Some(index) => self.chunks[chunk].get(index),
             None => self.chunks[..chunk].last()?.last(),
         };
-        found.map(|(key, value)| (key, value))
+        entry.map(|(key, value)| (key, value))
     }
 
-    /// The position of the first entry for whose key `before` is false; see [`Self::last`].
-    pub(in crate::image) fn locate(&self, before: impl Fn(&K) -> bool) -> Position {
-        let ends_before = |chunk: &Chunk<K, V>| chunk.last().is_none_or(|(key, _)| before(key));
+    /// The position of the first entry for whose key `is_before` is false; see [`Self::last`].
+    pub(in crate::image) fn locate(&self, is_before: impl Fn(&K) -> bool) -> Position {
+        let ends_before = |chunk: &Chunk<K, V>| chunk.last().is_none_or(|(key, _)| is_before(key));
         let chunk = self.chunks.partition_point(ends_before);
         let entries = self.chunks.get(chunk);
-        let at = entries.map_or(0, |entries| entries.partition_point(|(key, _)| before(key)));
-        (chunk, at)
+        let index = entries.map_or(0, |entries| {
+            entries.partition_point(|(key, _)| is_before(key))
+        });
+        (chunk, index)
     }
 
     /// The entries from a position on.
     pub(in crate::image) fn iter_at(
         &self,
-        (chunk, at): Position,
+        (chunk, index): Position,
     ) -> impl Iterator<Item = (&K, &V)> + Clone {
-        let first = self.chunks.get(chunk).map_or(&[][..], |chunk| &chunk[at..]);
+        let first = self
+            .chunks
+            .get(chunk)
+            .map_or(&[][..], |chunk| &chunk[index..]);
         let rest = self.chunks.get(chunk + 1..).unwrap_or_default();
         let rest = rest.iter().flat_map(|chunk| chunk.iter());
         first.iter().chain(rest).map(|(key, value)| (key, value))
@@ -149,9 +159,9 @@ impl<K, V> OrderedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let (chunk, at) = self.locate(|known| known.borrow() < key);
-        let known = self.chunks.get(chunk)?.get(at)?;
-        (known.0.borrow() == key).then_some((chunk, at))
+        let (chunk, index) = self.locate(|stored_key| stored_key.borrow() < key);
+        let (stored_key, _) = self.chunks.get(chunk)?.get(index)?;
+        (stored_key.borrow() == key).then_some((chunk, index))
     }
 
     /// The value of a key.
@@ -169,8 +179,8 @@ impl<K, V> OrderedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let (chunk, at) = self.find(key)?;
-        let (key, value) = &self.chunks[chunk][at];
+        let (chunk, index) = self.find(key)?;
+        let (key, value) = &self.chunks[chunk][index];
         Some((key, value))
     }
 
@@ -199,36 +209,42 @@ impl<K, V> OrderedMap<K, V> {
 impl<K: Ord + Clone, V: Clone> OrderedMap<K, V> {
     /// Sets the value of a key and returns the old one.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
-        let (mut chunk, mut at) = self.locate(|known| *known < key);
-        let spine = Arc::make_mut(&mut self.chunks);
-        if chunk == spine.len() {
-            // The new key is the largest one.
-            let Some(last) = spine.len().checked_sub(1) else {
-                spine.push(Arc::new(vec![(key, value)]));
+        let (mut chunk, mut index) = self.locate(|stored_key| *stored_key < key);
+        let chunks = Arc::make_mut(&mut self.chunks);
+        if chunk == chunks.len() {
+            // The new key is the largest one, so it goes to the end of the last chunk.
+            let Some(last) = chunks.len().checked_sub(1) else {
+                chunks.push(Arc::new(vec![(key, value)]));
                 self.len = 1;
                 return None;
             };
             chunk = last;
-            at = spine[last].len();
+            index = chunks[last].len();
         }
-        let entries = Arc::make_mut(&mut spine[chunk]);
-        if let Some(known) = entries.get_mut(at).filter(|known| known.0 == key) {
-            return Some(std::mem::replace(&mut known.1, value));
+
+        let entries = Arc::make_mut(&mut chunks[chunk]);
+        if let Some((stored_key, stored_value)) = entries.get_mut(index)
+            && *stored_key == key
+        {
+            return Some(std::mem::replace(stored_value, value));
         }
+
         if entries.len() == entries.capacity() {
             entries.reserve_exact(GROWTH);
         }
         // `Vec::insert` is several times slower with musl, which moves the entries byte by byte.
         entries.push((key, value));
-        for later in (at + 1..entries.len()).rev() {
+        for later in (index + 1..entries.len()).rev() {
             entries.swap(later, later - 1);
         }
+
         if entries.len() > CHUNK {
-            // Ascending keys, as from a snapshot, result in full chunks.
-            let cut = if at == CHUNK { CHUNK } else { CHUNK / 2 };
-            let rest = entries.split_off(cut);
+            // After an append, the split leaves a full chunk. So ascending keys, as from a
+            // snapshot, waste no space.
+            let split_index = if index == CHUNK { CHUNK } else { CHUNK / 2 };
+            let rest = entries.split_off(split_index);
             entries.shrink_to_fit();
-            spine.insert(chunk + 1, Arc::new(rest));
+            chunks.insert(chunk + 1, Arc::new(rest));
         }
         self.len += 1;
         None
@@ -239,39 +255,40 @@ impl<K: Ord + Clone, V: Clone> OrderedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let (chunk, at) = self.find(key)?;
+        let (chunk, index) = self.find(key)?;
         let chunk = &mut Arc::make_mut(&mut self.chunks)[chunk];
-        Some(&mut Arc::make_mut(chunk)[at].1)
+        Some(&mut Arc::make_mut(chunk)[index].1)
     }
 
-    /// Removes an entry; an unknown key copies nothing.
+    /// Removes an entry and returns its value. If the key is unknown, no shared memory is copied.
     pub fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
     where
         K: Borrow<Q>,
     {
-        let (chunk, at) = self.find(key)?;
-        let spine = Arc::make_mut(&mut self.chunks);
-        let entries = Arc::make_mut(&mut spine[chunk]);
-        let (_, value) = entries.remove(at);
+        let (chunk, index) = self.find(key)?;
+        let chunks = Arc::make_mut(&mut self.chunks);
+        let entries = Arc::make_mut(&mut chunks[chunk]);
+        let (_, value) = entries.remove(index);
         self.len -= 1;
+
         if entries.is_empty() {
-            spine.remove(chunk);
-        } else if entries.len() < SMALL {
-            merge(spine, chunk);
+            chunks.remove(chunk);
+        } else if entries.len() < SMALL_CHUNK {
+            merge_small_chunk(chunks, chunk);
         }
         Some(value)
     }
 }
 
 /// Merges a small chunk with a neighbour, if the result is at most half full.
-fn merge<K: Clone, V: Clone>(spine: &mut Vec<Chunk<K, V>>, small: usize) {
+fn merge_small_chunk<K: Clone, V: Clone>(chunks: &mut Vec<Chunk<K, V>>, small: usize) {
     for first in [Some(small), small.checked_sub(1)].into_iter().flatten() {
-        let Some([a, b]) = spine.get(first..first + 2) else {
+        let Some([left, right]) = chunks.get(first..first + 2) else {
             continue;
         };
-        if a.len() + b.len() <= CHUNK / 2 {
-            let second = spine.remove(first + 1);
-            Arc::make_mut(&mut spine[first]).extend(second.iter().cloned());
+        if left.len() + right.len() <= CHUNK / 2 {
+            let second = chunks.remove(first + 1);
+            Arc::make_mut(&mut chunks[first]).extend(second.iter().cloned());
             return;
         }
     }

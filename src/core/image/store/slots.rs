@@ -7,12 +7,12 @@ use super::table::Table;
 /// The number of slots in a chunk: a change of a fork clones this many values.
 const CHUNK: usize = 8;
 
-/// See the module. A clone copies two pointers.
+/// A copy-on-write collection of values in numbered slots. A clone copies two pointers.
 #[derive(Clone, Debug)]
 pub(in crate::image) struct Slots<T> {
-    /// `None` after the value was removed.
+    /// The value of each slot, or `None` after it was removed.
     table: Table<Option<T>, CHUNK>,
-    /// The positions whose value was removed.
+    /// The slots whose value was removed, for reuse.
     free: Arc<Vec<u32>>,
 }
 
@@ -31,13 +31,13 @@ impl<T> Slots<T> {
         self.table.len() - self.free.len()
     }
 
-    /// The positions of all slots, used or not.
+    /// The numbers of all slots, used or not.
     pub(in crate::image) fn range(&self) -> std::ops::Range<usize> {
         0..self.table.len()
     }
 
-    pub(in crate::image) fn get(&self, at: usize) -> Option<&T> {
-        self.table.get(at)?.as_ref()
+    pub(in crate::image) fn get(&self, slot: usize) -> Option<&T> {
+        self.table.get(slot)?.as_ref()
     }
 
     /// The values in order of their slots.
@@ -45,24 +45,24 @@ impl<T> Slots<T> {
         self.table.iter().flatten()
     }
 
-    /// The values of both in each slot in unshared memory.
+    /// For each slot whose memory `self` and `other` do not share, the value that each has there.
     pub(in crate::image) fn differing<'a>(
         &'a self,
         other: &'a Self,
     ) -> impl Iterator<Item = (Option<&'a T>, Option<&'a T>)> {
         let positions = self.table.differing(&other.table);
-        positions.map(|at| (self.get(at), other.get(at)))
+        positions.map(|slot| (self.get(slot), other.get(slot)))
     }
 
-    /// Whether both share all memory.
+    /// Whether both collections share the memory of all their values.
     pub(in crate::image) fn is_same(&self, other: &Self) -> bool {
         self.table.is_same(&other.table)
     }
 }
 
 impl<T: Clone> Slots<T> {
-    pub(in crate::image) fn get_mut(&mut self, at: usize) -> Option<&mut T> {
-        self.table.get_mut(at)?.as_mut()
+    pub(in crate::image) fn get_mut(&mut self, slot: usize) -> Option<&mut T> {
+        self.table.get_mut(slot)?.as_mut()
     }
 
     /// Adds a value and returns its slot.
@@ -70,18 +70,20 @@ impl<T: Clone> Slots<T> {
         if self.free.is_empty() {
             return self.table.push(Some(value));
         }
-        let slot = Arc::make_mut(&mut self.free).pop();
-        let at = slot.expect("the list is not empty") as usize;
-        *self.table.get_mut(at).expect("free slots are slots") = Some(value);
-        at
+
+        let free_slot = Arc::make_mut(&mut self.free).pop();
+        let slot = free_slot.expect("the list is not empty") as usize;
+        *self.table.get_mut(slot).expect("free slots are slots") = Some(value);
+        slot
     }
 
     /// Removes the value of a slot.
-    pub(in crate::image) fn remove(&mut self, at: usize) -> Option<T> {
-        self.get(at)?;
-        let value = self.table.get_mut(at)?.take()?;
-        let slot = u32::try_from(at).expect("tables hold fewer than 2^32 rows");
-        Arc::make_mut(&mut self.free).push(slot);
+    pub(in crate::image) fn remove(&mut self, slot: usize) -> Option<T> {
+        // `get_mut` would copy shared memory even for an empty slot.
+        self.get(slot)?;
+        let value = self.table.get_mut(slot)?.take()?;
+        let free_slot = u32::try_from(slot).expect("tables hold fewer than 2^32 rows");
+        Arc::make_mut(&mut self.free).push(free_slot);
         Some(value)
     }
 }

@@ -1,10 +1,10 @@
 //! A copy-on-write table with positions from 0, for topics and partitions. [`OrderedMap`] is the
 //! map for keys with an order.
 //!
-//! Values are in chunks of `CHUNK`, chunks in branches of [`FAN`], and branches in a list, all
-//! behind `Arc`. A clone copies one pointer. A change copies the list, one branch and one chunk if
-//! they are shared: a few hundred pointers for a million values. A table with one chunk has no
-//! branches, so that small topics need little memory.
+//! Values are in chunks of `CHUNK`, chunks in branches of [`CHUNKS_PER_BRANCH`], and branches in a
+//! list, all behind `Arc`. A clone copies one pointer. A change copies the list, one branch and one
+//! chunk if they are shared: a few hundred pointers for a million values. A table with one chunk
+//! has no branches, so that small topics need little memory.
 //!
 //! [`OrderedMap`]: super::OrderedMap
 
@@ -13,12 +13,13 @@ use std::sync::Arc;
 /// The default number of values in a chunk.
 pub(super) const ROWS: usize = 64;
 /// The number of chunks in a branch.
-const FAN: usize = 64;
+const CHUNKS_PER_BRANCH: usize = 64;
 
 type Chunk<T> = Arc<Vec<T>>;
 type Branch<T> = Arc<Vec<Chunk<T>>>;
 
-/// See the module. Values that are expensive to clone need small chunks.
+/// A copy-on-write array with `CHUNK` values per chunk. Values that are expensive to clone need
+/// small chunks.
 #[derive(Clone, Debug)]
 pub(in crate::image) struct Table<T, const CHUNK: usize = ROWS> {
     chunks: Chunks<T>,
@@ -26,9 +27,10 @@ pub(in crate::image) struct Table<T, const CHUNK: usize = ROWS> {
 
 #[derive(Clone, Debug)]
 enum Chunks<T> {
-    /// At most `CHUNK` values in one allocation, which each new value replaces.
+    /// At most `CHUNK` values, in one allocation that is replaced whenever a value is appended.
     One(Arc<[T]>),
-    /// All chunks and branches except the last ones are full; none is empty.
+    /// The branches of a larger table. All chunks and branches except the last ones are full, and
+    /// none is empty.
     Many(Arc<Vec<Branch<T>>>),
 }
 
@@ -46,53 +48,63 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
         match &self.chunks {
             Chunks::One(chunk) => chunk.len(),
             Chunks::Many(branches) => {
-                let last = branches.last().map_or(0, |branch| {
-                    let last = branch.last().map_or(0, |chunk| chunk.len());
-                    branch.len().saturating_sub(1) * CHUNK + last
+                let last_branch_len = branches.last().map_or(0, |branch| {
+                    let last_chunk_len = branch.last().map_or(0, |chunk| chunk.len());
+                    branch.len().saturating_sub(1) * CHUNK + last_chunk_len
                 });
-                branches.len().saturating_sub(1) * FAN * CHUNK + last
+                branches.len().saturating_sub(1) * CHUNKS_PER_BRANCH * CHUNK + last_branch_len
             }
         }
     }
 
     /// The value at a position.
     #[inline]
-    pub(in crate::image) fn get(&self, at: usize) -> Option<&T> {
-        self.chunk(at / CHUNK)?.get(at % CHUNK)
+    pub(in crate::image) fn get(&self, position: usize) -> Option<&T> {
+        self.chunk(position / CHUNK)?.get(position % CHUNK)
     }
 
-    /// The values from a position to the end of its chunk; at least one.
+    /// The values from a position to the end of its chunk. `None` if there is no value at the
+    /// position.
     #[inline]
-    pub(in crate::image) fn run_from(&self, at: usize) -> Option<&[T]> {
-        let run = self.chunk(at / CHUNK)?.get(at % CHUNK..);
-        run.filter(|it| !it.is_empty())
+    pub(in crate::image) fn run_from(&self, position: usize) -> Option<&[T]> {
+        let run = self.chunk(position / CHUNK)?.get(position % CHUNK..);
+        run.filter(|values| !values.is_empty())
     }
 
     /// All values in order of position.
     pub(in crate::image) fn iter(&self) -> impl Iterator<Item = &T> + Clone {
-        let (one, many) = match &self.chunks {
+        let (only_chunk, branches) = match &self.chunks {
             Chunks::One(chunk) => (&**chunk, [].as_slice()),
             Chunks::Many(branches) => ([].as_slice(), branches.as_slice()),
         };
-        let many = many.iter().flat_map(|branch| branch.iter());
-        one.iter().chain(many.flat_map(|chunk| chunk.iter()))
+        let chunks = branches.iter().flat_map(|branch| branch.iter());
+        only_chunk
+            .iter()
+            .chain(chunks.flat_map(|chunk| chunk.iter()))
     }
 
-    /// The positions in unshared memory of either table, ascending.
+    /// The positions, in ascending order, whose memory `self` and `other` do not share.
     pub(in crate::image) fn differing(&self, other: &Self) -> impl Iterator<Item = usize> {
-        let count = self.chunk_count().max(other.chunk_count());
-        let (ours, theirs) = (self.branches(), other.branches());
-        let is_shared = move |at: &usize| {
-            let both = ours.get(*at).zip(theirs.get(*at));
+        let chunk_count = self.chunk_count().max(other.chunk_count());
+        let ours = self.branches();
+        let theirs = other.branches();
+
+        // Shared branches are skipped as a whole. In the others, the chunks are compared.
+        let is_shared = move |branch: &usize| {
+            let both = ours.get(*branch).zip(theirs.get(*branch));
             both.is_some_and(|(ours, theirs)| Arc::ptr_eq(ours, theirs))
         };
-        let branches = (0..count.div_ceil(FAN)).filter(move |at| !is_shared(at));
-        let chunks = branches.flat_map(move |at| at * FAN..count.min((at + 1) * FAN));
-        let differing = chunks.filter_map(|at| match (self.chunk(at), other.chunk(at)) {
+        let branches =
+            (0..chunk_count.div_ceil(CHUNKS_PER_BRANCH)).filter(move |branch| !is_shared(branch));
+        let chunks = branches.flat_map(move |branch| {
+            branch * CHUNKS_PER_BRANCH..chunk_count.min((branch + 1) * CHUNKS_PER_BRANCH)
+        });
+
+        let differing = chunks.filter_map(|chunk| match (self.chunk(chunk), other.chunk(chunk)) {
             (Some(ours), Some(theirs)) if std::ptr::eq(ours, theirs) => None,
             (ours, theirs) => {
                 let length = ours.map(<[T]>::len).max(theirs.map(<[T]>::len))?;
-                Some(at * CHUNK..at * CHUNK + length)
+                Some(chunk * CHUNK..chunk * CHUNK + length)
             }
         });
         differing.flatten()
@@ -110,14 +122,18 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
     }
 
     #[inline]
-    fn chunk(&self, at: usize) -> Option<&[T]> {
+    fn chunk(&self, index: usize) -> Option<&[T]> {
         match &self.chunks {
-            Chunks::One(chunk) => (at == 0).then_some(chunk),
-            Chunks::Many(branches) => Some(branches.get(at / FAN)?.get(at % FAN)?),
+            Chunks::One(chunk) => (index == 0).then_some(chunk),
+            Chunks::Many(branches) => Some(
+                branches
+                    .get(index / CHUNKS_PER_BRANCH)?
+                    .get(index % CHUNKS_PER_BRANCH)?,
+            ),
         }
     }
 
-    /// Whether both share all memory, and so are equal.
+    /// Whether both tables share all their memory, and so are equal.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         match (&self.chunks, &other.chunks) {
             (Chunks::One(a), Chunks::One(b)) => Arc::ptr_eq(a, b),
@@ -129,53 +145,57 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
 
 impl<T: Clone, const CHUNK: usize> Table<T, CHUNK> {
     /// The mutable value at a position.
-    pub(in crate::image) fn get_mut(&mut self, at: usize) -> Option<&mut T> {
-        // Avoids a copy for an invalid position.
-        self.get(at)?;
+    pub(in crate::image) fn get_mut(&mut self, position: usize) -> Option<&mut T> {
+        // Shared memory is not copied for an invalid position.
+        self.get(position)?;
         let chunk = match &mut self.chunks {
-            Chunks::One(chunk) => return Arc::make_mut(chunk).get_mut(at),
+            Chunks::One(chunk) => return Arc::make_mut(chunk).get_mut(position),
             Chunks::Many(branches) => {
-                let branch = Arc::make_mut(branches).get_mut(at / CHUNK / FAN)?;
-                Arc::make_mut(branch).get_mut(at / CHUNK % FAN)?
+                let branch =
+                    Arc::make_mut(branches).get_mut(position / CHUNK / CHUNKS_PER_BRANCH)?;
+                Arc::make_mut(branch).get_mut(position / CHUNK % CHUNKS_PER_BRANCH)?
             }
         };
-        Arc::make_mut(chunk).get_mut(at % CHUNK)
+        Arc::make_mut(chunk).get_mut(position % CHUNK)
     }
 
     /// Appends a value and returns its position.
     pub(in crate::image) fn push(&mut self, value: T) -> usize {
-        let at = self.len();
+        let position = self.len();
         match &mut self.chunks {
-            Chunks::One(chunk) if at < CHUNK => {
+            Chunks::One(chunk) if position < CHUNK => {
                 *chunk = chunk.iter().cloned().chain([value]).collect();
             }
+            // The only chunk is full, so the table gets its first branch.
             Chunks::One(chunk) => {
                 let branch = Arc::new(vec![Arc::new(chunk.to_vec()), Arc::new(vec![value])]);
                 self.chunks = Chunks::Many(Arc::new(vec![branch]));
             }
             Chunks::Many(branches) => {
                 let branches = Arc::make_mut(branches);
-                if at.is_multiple_of(FAN * CHUNK) {
+                if position.is_multiple_of(CHUNKS_PER_BRANCH * CHUNK) {
                     branches.push(Arc::default());
                 }
+
                 let branch = branches.last_mut().expect("a table of many has branches");
                 let branch = Arc::make_mut(branch);
                 match branch.last_mut() {
                     Some(last) if last.len() < CHUNK => {
                         push_tight(Arc::make_mut(last), value, CHUNK);
                     }
-                    Some(_) | None => push_tight(branch, Arc::new(vec![value]), FAN),
+                    Some(_) | None => push_tight(branch, Arc::new(vec![value]), CHUNKS_PER_BRANCH),
                 }
             }
         }
-        at
+        position
     }
 
     /// Appends values. An empty table allocates its first chunk only once.
     pub(in crate::image) fn extend(&mut self, mut values: &[T]) {
         if self.len() == 0 {
-            let (first, later) = values.split_at(values.len().min(CHUNK));
-            (self.chunks, values) = (Chunks::One(first.into()), later);
+            let (first, remaining) = values.split_at(values.len().min(CHUNK));
+            self.chunks = Chunks::One(first.into());
+            values = remaining;
         }
         for value in values {
             self.push(value.clone());
@@ -187,21 +207,23 @@ impl<T: Clone, const CHUNK: usize> Table<T, CHUNK> {
         if length >= self.len() {
             return;
         }
+
         match &mut self.chunks {
             Chunks::One(chunk) => *chunk = chunk[..length].into(),
             Chunks::Many(branches) if length <= CHUNK => {
                 self.chunks = Chunks::One(branches[0][0][..length].into());
             }
             Chunks::Many(branches) => {
-                let chunks = length.div_ceil(CHUNK);
+                let chunk_count = length.div_ceil(CHUNK);
                 let branches = Arc::make_mut(branches);
-                branches.truncate(chunks.div_ceil(FAN));
+                branches.truncate(chunk_count.div_ceil(CHUNKS_PER_BRANCH));
                 branches.shrink_to_fit();
+
                 let Some(branch) = branches.last_mut() else {
                     return;
                 };
                 let branch = Arc::make_mut(branch);
-                branch.truncate((chunks - 1) % FAN + 1);
+                branch.truncate((chunk_count - 1) % CHUNKS_PER_BRANCH + 1);
                 branch.shrink_to_fit();
                 if let Some(last) = branch.last_mut() {
                     Arc::make_mut(last).truncate((length - 1) % CHUNK + 1);
@@ -211,11 +233,12 @@ impl<T: Clone, const CHUNK: usize> Table<T, CHUNK> {
     }
 }
 
-/// Appends with small growth steps: unused capacity would take much of the memory.
-fn push_tight<T>(chunk: &mut Vec<T>, value: T, most: usize) {
+/// Appends a value, and grows the capacity in small steps up to `capacity_max`. Doubling would
+/// leave much of the memory unused.
+fn push_tight<T>(chunk: &mut Vec<T>, value: T, capacity_max: usize) {
     if chunk.len() == chunk.capacity() {
-        let more = (chunk.len() / 4).max(2);
-        chunk.reserve_exact(more.min(most - chunk.len()));
+        let growth = (chunk.len() / 4).max(2);
+        chunk.reserve_exact(growth.min(capacity_max - chunk.len()));
     }
     chunk.push(value);
 }
@@ -308,23 +331,28 @@ mod tests {
     #[test]
     fn change_of_a_fork_copies_one_branch_and_one_chunk() {
         let mut table = Table::<usize, CHUNK>::default();
-        for value in 0..(3 * FAN * CHUNK) {
+        for value in 0..(3 * CHUNKS_PER_BRANCH * CHUNK) {
             table.push(value);
         }
         let before = table.clone();
-        *table.get_mut(FAN * CHUNK).expect("within the table") = 0;
-        assert_eq!(before.get(FAN * CHUNK), Some(&(FAN * CHUNK)));
+        *table
+            .get_mut(CHUNKS_PER_BRANCH * CHUNK)
+            .expect("within the table") = 0;
+        assert_eq!(
+            before.get(CHUNKS_PER_BRANCH * CHUNK),
+            Some(&(CHUNKS_PER_BRANCH * CHUNK))
+        );
         let (Chunks::Many(new), Chunks::Many(old)) = (&table.chunks, &before.chunks) else {
             panic!("three branches are many chunks");
         };
         let shared = |at: usize| Arc::ptr_eq(&new[at], &old[at]);
         assert_eq!([0, 1, 2].map(shared), [true, false, true]);
         let shared = |at: usize| Arc::ptr_eq(&new[1][at], &old[1][at]);
-        assert!(!shared(0) && (1..FAN).all(shared));
+        assert!(!shared(0) && (1..CHUNKS_PER_BRANCH).all(shared));
         let differing: Vec<usize> = table.differing(&before).collect();
         assert_eq!(
             differing,
-            (FAN * CHUNK..FAN * CHUNK + CHUNK).collect::<Vec<_>>()
+            (CHUNKS_PER_BRANCH * CHUNK..CHUNKS_PER_BRANCH * CHUNK + CHUNK).collect::<Vec<_>>()
         );
     }
 
