@@ -1,4 +1,4 @@
-//! Carries out the plan of a start.
+//! Carries out the recovery plan of a start: cleans up the directory and opens the log.
 
 use std::path::Path;
 
@@ -17,13 +17,15 @@ use crate::storage::log::{Limits, Log, remove_segment, write_producer_snapshot};
 use crate::storage::snapshot::{self, SnapshotFile};
 
 impl Plan {
-    /// Repairs the directory and opens the log.
+    /// Makes the planned changes to the directory, opens the log, and returns the state that the
+    /// core starts with.
     ///
     /// # Errors
     /// When the file system fails; the next start repeats the recovery.
     pub(crate) fn apply(self, limits: Limits) -> Result<(Log, Recovered)> {
         let dir = &self.source.dir;
         self.make_durable()?;
+
         for leftover in &self.leftovers {
             info!("Deleting leftover file {}", leftover.display());
             atomic::remove(leftover)?;
@@ -31,44 +33,68 @@ impl Plan {
         if !self.has_partition_metadata {
             partition_metadata::write(&dir.join(PARTITION_METADATA_FILE))?;
         }
-        let mut found = self.log;
-        let torn_bytes = found.cut.as_ref().map_or(0, |cut| cut.torn_bytes);
-        if let Some(tail) = &found.cut {
-            cut_tail(dir, tail)?;
+
+        let mut scanned = self.log;
+        let torn_bytes = scanned.cut.as_ref().map_or(0, |cut| cut.torn_bytes);
+        if let Some(tail) = &scanned.cut {
+            truncate_torn_tail(dir, tail)?;
         }
-        let epochs = epochs(&found, &self.snapshots);
+        let epochs = checkpoint_epochs(&scanned, &self.snapshots);
         if self.epochs.as_ref() != Some(&epochs) {
             epoch_checkpoint::write(&dir.join(EPOCH_CHECKPOINT_FILE), &epochs)?;
         }
-        let commit = self.mark.map(|mark| mark.commit);
+
         // All of the log is durable now, so no later start may take damage in it for a torn tail.
-        let known = commit.unwrap_or_default().offset.max(found.start);
-        let is_marked = self.source.listing.closed_at.contains(&found.end);
-        if found.end > known && !is_marked && self.restart_at.is_none() {
-            write_producer_snapshot(dir, found.end)?;
+        // The name of a producer snapshot marks the end, unless another file already does.
+        let commit = self.mark.map(|mark| mark.commit);
+        let known_durable = commit.unwrap_or_default().offset.max(scanned.start);
+        let is_marked = self.source.listing.closed_at.contains(&scanned.end);
+        if scanned.end > known_durable && !is_marked && self.restart_at.is_none() {
+            write_producer_snapshot(dir, scanned.end)?;
         }
-        let mut log_bytes = found.segments.iter().map(|segment| segment.bytes).sum();
-        let mut log = Log::open(dir, limits, found.segments, found.start, epochs, found.end)?;
+
+        let mut log_bytes = scanned.segments.iter().map(|segment| segment.bytes).sum();
+        let mut log = Log::open(
+            dir,
+            limits,
+            scanned.segments,
+            scanned.start,
+            epochs,
+            scanned.end,
+        )?;
         if let Some(id) = self.restart_at {
-            restart(&mut log, id)?;
-            (found.start, log_bytes) = (id.offset, 0);
-            found.control.clear();
+            restart_at_snapshot(&mut log, id)?;
+            scanned.start = id.offset;
+            log_bytes = 0;
+            scanned.control.clear();
         }
-        let (covered, base) = self.base.unwrap_or((Offset(-1), Vec::new()));
-        let base = base.into_iter().map(|record| (covered, record));
-        let later = found.control.into_iter().filter(|(at, _)| *at > covered);
+
+        // Raft gets the control records of the newest snapshot, then those of the log after it.
+        let (snapshot_last_offset, snapshot_control) =
+            self.snapshot_control.unwrap_or((Offset(-1), Vec::new()));
+        let snapshot_control = snapshot_control
+            .into_iter()
+            .map(|record| (snapshot_last_offset, record));
+        let log_control = scanned
+            .control
+            .into_iter()
+            .filter(|(offset, _)| *offset > snapshot_last_offset);
+
         let bootstrap = self.has_bootstrap.then_some(OffsetAndEpoch::BOOTSTRAP);
-        let stored = bootstrap.into_iter().chain(self.snapshots.iter().copied());
-        let stored = stored.map(|id| stored_snapshot(dir, id));
+        let snapshot_ids = bootstrap.into_iter().chain(self.snapshots.iter().copied());
+        let stored = snapshot_ids.map(|id| stored_snapshot(dir, id));
         let stored: Vec<StoredSnapshot> = stored.collect::<Result<_>>()?;
-        let newest = stored
+
+        let newest_snapshot = stored
             .last()
-            .filter(|it| it.id != OffsetAndEpoch::BOOTSTRAP);
-        let written = found.newest.map(|(_, time)| time);
-        let written = written.max(newest.and_then(|it| it.last_timestamp));
+            .filter(|snapshot| snapshot.id != OffsetAndEpoch::BOOTSTRAP);
+        let snapshot_timestamp = newest_snapshot.and_then(|snapshot| snapshot.last_timestamp);
+        let log_timestamp = scanned.newest.map(|(_, timestamp)| timestamp);
+        let last_timestamp = log_timestamp.max(snapshot_timestamp);
+
         let recovered = Recovered {
             quorum_state: Some(self.vote.state),
-            log_start: found.start,
+            log_start: scanned.start,
             log_end: log.end(),
             epochs: log.epochs().to_vec(),
             stored,
@@ -76,18 +102,22 @@ impl Plan {
             free_bytes: log.free_bytes(),
             snapshots: self.snapshots,
             commit: commit.filter(|commit| commit.offset > Offset::ZERO),
-            control: base.chain(later).collect(),
-            epoch_start_times: found.births,
+            control: snapshot_control.chain(log_control).collect(),
+            epoch_start_times: scanned.births,
             former_voters: self.former_voters,
-            written: written.unwrap_or_default(),
-            is_unused: self.run.is_some_and(|run| run.start.offset == log.end()),
+            written: last_timestamp.unwrap_or_default(),
+            is_unused: self
+                .origin
+                .is_some_and(|origin| origin.start.offset == log.end()),
             torn_bytes,
         };
         Ok((log, recovered))
     }
 }
 
-fn cut_tail(dir: &Path, tail: &Cut) -> Result<()> {
+/// Deletes the segments after the torn write, from the last to the first so that a crash leaves no
+/// gap, and then truncates the segment with that write.
+fn truncate_torn_tail(dir: &Path, tail: &Cut) -> Result<()> {
     warn!("Removing {} bytes: {}", tail.torn_bytes, tail.sentence);
     for base in tail.dropped.iter().rev() {
         remove_segment(&log_path(dir, *base))?;
@@ -98,7 +128,7 @@ fn cut_tail(dir: &Path, tail: &Cut) -> Result<()> {
 }
 
 /// Completes or repeats the restart of the log at a fetched snapshot.
-fn restart(log: &mut Log, id: OffsetAndEpoch) -> Result<()> {
+fn restart_at_snapshot(log: &mut Log, id: OffsetAndEpoch) -> Result<()> {
     warn!(
         "Restarting the log, which ends at offset {}, at the newest snapshot {id}",
         log.end()
@@ -117,8 +147,9 @@ fn stored_snapshot(dir: &Path, id: OffsetAndEpoch) -> Result<StoredSnapshot> {
     })
 }
 
-/// The epochs of the log, or, if it is empty, that of the snapshot at its start.
-fn epochs(log: &FoundLog, snapshots: &[OffsetAndEpoch]) -> Vec<(Epoch, Offset)> {
+/// The entries for `leader-epoch-checkpoint`: the epochs of the log, or, if the log is empty, the
+/// epoch of the snapshot at its start.
+fn checkpoint_epochs(log: &FoundLog, snapshots: &[OffsetAndEpoch]) -> Vec<(Epoch, Offset)> {
     if !log.epochs.is_empty() {
         return log.epochs.clone();
     }

@@ -1,10 +1,12 @@
-//! The directories `damaged-N`, with the files that a repair replaces.
+//! The subdirectories `damaged-N`, which keep the files that a repair replaces.
 //!
-//! The batches that it keeps wait in `OFFSET.repaired-N.deleted` while those files are deleted from
-//! the partition's directory. So a start can finish a repair that a crash interrupted.
+//! While a repair deletes those files from the partition's directory, the valid batches that it
+//! keeps wait in `OFFSET.repaired-N.deleted`. So a start can finish a repair that a crash
+//! interrupted.
 //!
-//! Java and an older kraftd delete a file with such a name when they start. Otherwise a later start
-//! would finish the repair, and replace the log that they have written since.
+//! The name ends in `.deleted` so that the Java controller and an older kraftd delete the file when
+//! they start. Otherwise a later start would finish the repair, and replace the log that they have
+//! written since.
 
 use std::path::{Path, PathBuf};
 
@@ -15,21 +17,23 @@ use crate::storage::fs::{self, File, atomic};
 use crate::storage::listing::{SET_ASIDE, names, numbered};
 use crate::storage::log::segment::log_path;
 
-/// The extension of the kept batches, before the number.
-const REPAIRED: &str = "repaired-";
-/// After the number.
-const DELETED: &str = ".deleted";
+/// The part of `OFFSET.repaired-N.deleted` before the number of the repair.
+const REPAIRED_PREFIX: &str = "repaired-";
+/// The part of `OFFSET.repaired-N.deleted` after the number of the repair.
+const DELETED_SUFFIX: &str = ".deleted";
 
 pub(super) fn path(dir: &Path, number: u32) -> PathBuf {
     dir.join(format!("{SET_ASIDE}{number}"))
 }
 
+/// The lowest N for which `damaged-N` does not exist yet.
 pub(super) fn free_number(dir: &Path) -> u32 {
     let free = (1..u32::MAX).find(|number| !fs::exists(&path(dir, *number)));
     free.unwrap_or_default()
 }
 
-/// Links or copies files into a new subdirectory, which Java ignores.
+/// Creates the subdirectory `aside`, which the Java controller ignores, and durably hard-links the
+/// files into it. A file that cannot be linked is copied.
 pub(super) fn keep_in(aside: &Path, files: &[PathBuf]) -> Result<()> {
     fs::create_dir(aside).context("create directory", aside)?;
     for file in files {
@@ -46,35 +50,46 @@ pub(super) fn keep_in(aside: &Path, files: &[PathBuf]) -> Result<()> {
 /// Replaces the files that are set aside under `number` with the durable file `batches`, which
 /// becomes the segment at `base`.
 pub(super) fn replace_with(dir: &Path, number: u32, batches: &Path, base: Offset) -> Result<()> {
-    let waiting = log_path(dir, base).with_extension(format!("{REPAIRED}{number}{DELETED}"));
-    fs::rename(batches, &waiting).context("rename", batches)?;
+    let pending_segment =
+        log_path(dir, base).with_extension(format!("{REPAIRED_PREFIX}{number}{DELETED_SUFFIX}"));
+    fs::rename(batches, &pending_segment).context("rename", batches)?;
     finish(dir)
 }
 
-/// Finishes [`replace_with`], if it has begun.
+/// Finishes a [`replace_with`] that has begun: deletes the originals of the files in `damaged-N`,
+/// and renames the kept batches to a segment.
 pub(super) fn finish(dir: &Path) -> Result<()> {
-    let list = |dir: &Path| match fs::is_dir(dir) {
-        true => names(dir),
-        false => Ok(Vec::new()),
+    let list = |dir: &Path| {
+        if fs::is_dir(dir) {
+            names(dir)
+        } else {
+            Ok(Vec::new())
+        }
     };
     for name in list(dir)? {
-        let Some((base, number)) = parse(&name) else {
+        let Some((base, number)) = parse_pending_name(&name) else {
             continue;
         };
+
+        // The name of the kept batches must be durable before the first file is deleted, and the
+        // deletions before the batches become the log.
         atomic::sync_dir(dir)?;
-        for old in list(&path(dir, number))? {
-            atomic::remove(&dir.join(old))?;
+        for replaced_name in list(&path(dir, number))? {
+            atomic::remove(&dir.join(replaced_name))?;
         }
         atomic::sync_dir(dir)?;
-        let waiting = dir.join(name);
-        fs::rename(&waiting, &log_path(dir, base)).context("rename", &waiting)?;
+        let pending_segment = dir.join(name);
+        fs::rename(&pending_segment, &log_path(dir, base)).context("rename", &pending_segment)?;
     }
     Ok(())
 }
 
-fn parse(name: &str) -> Option<(Offset, u32)> {
+/// The base offset and the number N in a name of the form `OFFSET.repaired-N.deleted`.
+fn parse_pending_name(name: &str) -> Option<(Offset, u32)> {
     let (_, extension) = name.split_once('.')?;
-    let number = extension.strip_prefix(REPAIRED)?.strip_suffix(DELETED)?;
+    let number = extension
+        .strip_prefix(REPAIRED_PREFIX)?
+        .strip_suffix(DELETED_SUFFIX)?;
     Some((numbered(name, extension)?, number.parse().ok()?))
 }
 

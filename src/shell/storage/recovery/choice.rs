@@ -1,7 +1,7 @@
-//! Carries out the operator's choice between two histories.
+//! Carries out the operator's choice between two conflicting metadata logs (`--keep-history`).
 //!
-//! The mark names the choice only after the other log is set aside. So a start after a crash in
-//! between either repeats the work, or is frozen as before.
+//! `kraftd-vote` records the choice only after the rejected log is moved aside. So a start after a
+//! crash in between either repeats the work, or stays halted as before.
 
 use kraftd_core::raft::{Loss, QuorumState};
 use kraftd_core::types::conflict::{Choice, HistoryConflict};
@@ -14,13 +14,16 @@ use crate::storage::fs::File;
 use crate::storage::log::segment::log_path;
 
 impl Plan {
-    /// Returns whether the directory has changed.
+    /// Applies the choice, if this node is waiting for it. Returns whether the directory has
+    /// changed.
     pub(super) fn choose(&self, choice: Choice) -> Result<bool> {
-        let old = &self.vote.state;
-        let is_open = |split: &HistoryConflict| split.choices().contains(&choice);
-        let waits = |split: &HistoryConflict| split.awaits_choice();
-        let Some(split) = old.conflict.filter(waits).filter(is_open) else {
-            match old.conflict.filter(waits).map(HistoryConflict::choices) {
+        let old_state = &self.vote.state;
+        let open_conflict = old_state
+            .conflict
+            .filter(|conflict| conflict.awaits_choice());
+        let Some(conflict) = open_conflict.filter(|conflict| conflict.choices().contains(&choice))
+        else {
+            match open_conflict.map(HistoryConflict::choices) {
                 Some([first, second]) => tracing::warn!(
                     "--keep-history {choice} has no effect: this node is waiting for a choice \
                      between {first} and {second}. Use a value from `kraftd quorum`"
@@ -32,18 +35,24 @@ impl Plan {
             }
             return Ok(false);
         };
+
+        // A node that has the chosen log keeps it, but recovers like a restored copy before it
+        // votes. Any other node must fetch the chosen log.
         self.make_durable()?;
-        let loss = match [self.node_id, old.history_of].contains(&Some(choice.node)) {
-            true => Loss::Copied.after(old.loss),
-            false => self.set_log_aside()?,
+        let has_chosen_log = [self.node_id, old_state.history_of].contains(&Some(choice.node));
+        let loss = if has_chosen_log {
+            Loss::Copied.after(old_state.loss)
+        } else {
+            self.set_log_aside()?
         };
+
         let state = QuorumState {
-            // The epoch of the proof may have two leaders.
-            epoch: old.epoch.max(split.epoch).next(),
+            // The epoch in which the conflict was proved may have two leaders, so leave it.
+            epoch: old_state.epoch.max(conflict.epoch).next(),
             loss: Some(loss),
             conflict: Some(HistoryConflict {
                 kept: Some(choice.node),
-                ..split
+                ..conflict
             }),
             ..QuorumState::default()
         };
@@ -55,19 +64,24 @@ impl Plan {
         Ok(true)
     }
 
+    /// Moves the whole log to `damaged-N` and replaces it with an empty one. Returns the loss that
+    /// it recorded.
     fn set_log_aside(&self) -> Result<Loss> {
-        let (dir, loss) = (&self.source.dir, Loss::VoteAndRecords);
+        let dir = &self.source.dir;
+        let loss = Loss::VoteAndRecords;
         self.record_loss(loss)?;
-        // A start deletes a file with this name.
-        let empty = log_path(dir, Offset::ZERO).with_extension("repair.deleted");
-        File::create(&empty).context("create", &empty)?;
+
+        // If the process crashes here, the next start deletes the file because of its name.
+        let empty_segment = log_path(dir, Offset::ZERO).with_extension("repair.deleted");
+        File::create(&empty_segment).context("create", &empty_segment)?;
+
         let number = aside::free_number(dir);
-        let kept = aside::path(dir, number);
-        aside::keep_in(&kept, &self.damaged_files(OffsetAndEpoch::BOOTSTRAP))?;
-        aside::replace_with(dir, number, &empty, Offset::ZERO)?;
+        let aside_dir = aside::path(dir, number);
+        aside::keep_in(&aside_dir, &self.damaged_files(OffsetAndEpoch::BOOTSTRAP))?;
+        aside::replace_with(dir, number, &empty_segment, Offset::ZERO)?;
         tracing::warn!(
             "Moved the log of this node to {}; delete it when you no longer need it",
-            kept.display()
+            aside_dir.display()
         );
         Ok(loss)
     }

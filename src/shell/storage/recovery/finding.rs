@@ -7,27 +7,27 @@ use kraftd_core::types::Offset;
 
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 
-/// What to do about damage that a start must not repair.
+/// The advice for damage that a start must not repair.
 pub const RESTORE: &str = "Restore the directory from a valid copy. Or, if the other voters are a \
     majority without this node, move the directory away and let this node fetch everything from \
     them.";
 
-/// What to do about damage that other voters can repair.
+/// The advice for damage that a start repairs by fetching the records from other voters.
 const FETCH_AGAIN: &str = "If there are other voters, kraftd fetches the records from them at the \
     next start. Otherwise restore the directory from a valid copy, or start with --accept-lost-log \
     to continue with the metadata before the damage.";
 
-/// What to do about content with a valid checksum.
+/// The advice for invalid content with a valid checksum, which only a bug of its writer explains.
 pub(crate) const AS_WRITTEN: &str = "The checksum is valid, so the process that wrote the data has \
     a bug: keep a copy of the directory. Then restore the directory from a backup, or let the node \
     fetch everything from the other voters.";
 
-/// The severity of a finding. Ordered.
+/// The severity of a finding, from the least to the most serious.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// Nothing has to be done.
+    /// The finding is only information, and needs no action.
     Note,
-    /// A crash left it: the next start repairs it, and nothing that was acknowledged is lost.
+    /// A crash interrupted a write. The next start repairs that, and nothing acknowledged is lost.
     Torn,
     /// A file is missing, invalid or contradicts another one.
     Wrong,
@@ -38,34 +38,36 @@ pub enum Severity {
 /// Whether a finding describes the files, or a limit of this release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FindingKind {
-    /// The state of the files, as far as the severity says.
+    /// The finding describes the state of the files. Its severity says whether they are damaged.
     Files,
-    /// A record or feature level of a later release, which is no damage.
+    /// The files have a record or feature level of a later release, which is no damage.
     NewerRelease,
 }
 
-/// One thing that was found.
+/// One problem or notable fact in a metadata directory, with advice for the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     pub kind: FindingKind,
     pub severity: Severity,
-    /// The name of the rule. Scripts may depend on it.
+    /// The name of the check that reported the finding. Scripts may depend on it.
     pub check: &'static str,
     pub path: PathBuf,
-    /// The position in the file, in bytes.
+    /// The byte position in the file that the finding is about.
     pub position: Option<u64>,
-    /// The offset in the log, or of the record in a checkpoint.
+    /// The offset of the affected record in the log or in the checkpoint.
     pub offset: Option<Offset>,
-    /// One sentence that names the file and the place.
+    /// What was found, in one sentence that names the file and the place in it.
     pub what: String,
     pub advice: String,
-    /// `what` is the message of an error, which already ends with `advice`.
+    /// Whether `what` is the message of an error that already ends with `advice`. `fsck` prints
+    /// that whole message as `what`, so the advice must not be appended again.
     pub(crate) is_advice_in_what: bool,
     /// The kind of error if a start refuses the directory because of this.
     pub refusal: Option<FaultKind>,
-    /// The leader can replace what is damaged, so only a node without other voters refuses it.
+    /// Whether the leader can replace the damaged data. Then only a node without other voters
+    /// refuses to start.
     pub is_repairable: bool,
-    /// The remedies in `advice` include `--accept-lost-log`.
+    /// Whether `advice` offers `--accept-lost-log` as a fix.
     pub offers_loss: bool,
 }
 
@@ -96,11 +98,12 @@ impl Finding {
         Self::new(Severity::Note, check, path, what).advise("No action is needed.")
     }
 
-    /// Records that are damaged or missing.
+    /// A finding about damaged or missing records, which the leader can replace.
     pub(crate) fn damage(check: &'static str, path: &Path, what: impl Into<String>) -> Self {
         Self::new(Severity::Rot, check, path, what).repairable()
     }
 
+    /// Marks the finding as damage that prevents a start unless a repair removes it.
     pub(crate) fn repairable(self) -> Self {
         Self {
             is_repairable: true,
@@ -109,7 +112,7 @@ impl Finding {
         }
     }
 
-    /// An invalid file that a start refuses.
+    /// Turns the error about an invalid file into a finding that prevents a start.
     pub(crate) fn from_fault(check: &'static str, fault: StorageFault) -> Self {
         let advice = fault.help.as_deref();
         let finding = Self::new(Severity::Wrong, check, &fault.path, fault.sentence)
@@ -133,12 +136,13 @@ impl Finding {
         self
     }
 
+    /// Makes a start refuse the directory because of this finding, with an error of this kind.
     pub(crate) const fn refuse(mut self, kind: FaultKind) -> Self {
         self.refusal = Some(kind);
         self
     }
 
-    /// What was found and what to do.
+    /// The whole message: what was found, followed by the advice.
     pub fn sentence(&self) -> String {
         if self.is_advice_in_what || self.advice.is_empty() {
             return self.what.clone();
@@ -147,7 +151,8 @@ impl Finding {
     }
 }
 
-/// Returns the value of a file that was read, or adds a finding when its content is invalid.
+/// Returns the content of a file that was read. If the content is invalid, adds a finding and
+/// returns `None`. An IO error stays an error.
 pub(crate) fn valid<T>(
     findings: &mut Vec<Finding>,
     check: &'static str,

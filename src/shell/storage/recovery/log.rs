@@ -1,4 +1,5 @@
-//! Reads the whole log: batches, epochs and control records, and what is wrong with them.
+//! Reads the whole log at a start. Collects its batches, epochs and control records, and the
+//! findings about them.
 
 use std::collections::BTreeMap;
 
@@ -15,20 +16,21 @@ use crate::storage::log::index::Index;
 use crate::storage::reader::scan::wire_records;
 use crate::storage::reader::{Damage, DamageKind, Item, MetadataFile, Source};
 
-/// The check about a torn tail.
+/// The name of the check that reports a torn or missing end of the log.
 pub(crate) const TAIL: &str = "log-tail";
 
-/// A torn tail, which a start cuts off.
+/// A torn tail: an incomplete last write, which a start truncates.
 #[derive(Clone, Debug)]
 pub(crate) struct Cut {
+    /// The base offset of the segment that is truncated.
     pub(crate) base: Offset,
-    /// Its size after that.
+    /// The size of that segment after the truncation.
     pub(crate) bytes: u64,
-    /// Segments after it, which contain no complete batch.
+    /// The base offsets of the later segments, which are deleted. They contain no complete batch.
     pub(crate) dropped: Vec<Offset>,
-    /// Bytes that are removed in total.
+    /// The total number of bytes that are removed, from all segments.
     pub(crate) torn_bytes: u64,
-    /// What is wrong there, in one sentence.
+    /// The description of the incomplete write, for the warning that the start logs.
     pub(crate) sentence: String,
 }
 
@@ -39,37 +41,42 @@ pub(crate) struct AdjacentTimestamps {
     pub(crate) after: Option<Timestamp>,
 }
 
-/// The content of the log.
+/// What a scan of all segments found in the log.
 #[derive(Debug, Default)]
 pub(crate) struct FoundLog {
     pub(crate) segments: Vec<ScannedSegment>,
     pub(crate) start: Offset,
-    /// After the last complete batch.
+    /// The log end offset: the offset after the last complete batch.
     pub(crate) end: Offset,
     pub(crate) batches: u64,
-    /// Control records included.
+    /// The number of records in the log, including control records.
     pub(crate) records: u64,
-    /// Each epoch with its first offset.
+    /// Each leader epoch in the log, with its start offset.
     pub(crate) epochs: Vec<(Epoch, Offset)>,
-    /// The time of each leader change in the log, by epoch.
+    /// The timestamp of each LeaderChange record in the log, with the epoch that it starts.
     pub(super) births: Vec<(Epoch, Timestamp)>,
+    /// The control records that Raft needs, with their offsets.
     pub(crate) control: Vec<(Offset, ControlRecord)>,
-    /// Epoch and timestamp of the last batch with metadata records.
+    /// The epoch and timestamp of the last batch with metadata records.
     pub(crate) newest: Option<(Epoch, Timestamp)>,
-    /// For the end offsets of snapshots that follow a batch with metadata records.
+    /// The timestamps around the end offset of each snapshot that ends directly after a batch with
+    /// metadata records. They show whether a snapshot file was renamed.
     pub(crate) around: BTreeMap<Offset, AdjacentTimestamps>,
-    /// What is wrong at the end of the log, as a clause; also while a process writes there.
+    /// A clause that describes the incomplete end of the log. Unlike `cut`, it is also set while
+    /// another process is writing there.
     pub(super) tail_damage: Option<String>,
     pub(crate) cut: Option<Cut>,
     /// The control records of the complete batches in a torn tail.
     pub(super) control_after_cut: Vec<ControlRecord>,
-    /// The gap before an empty last segment at a snapshot: an unfinished restart of the log.
+    /// The finding for a gap before an empty last segment that starts at a snapshot. An interrupted
+    /// restart of the log leaves such a gap, so it is reported only if no restart is planned.
     pub(crate) restart: Option<Finding>,
     pub(crate) findings: Vec<Finding>,
     pub(crate) is_damaged: bool,
-    /// The batches after the last damage.
+    /// The number of consecutive valid batches since the last damage.
     pub(super) valid_in_row: u64,
-    /// The epoch of the last batch, unless damage precedes the next one.
+    /// The epoch of the last scanned batch. `None` at the start of the log and directly after
+    /// damage.
     pub(super) preceding_epoch: Option<Epoch>,
 }
 
@@ -91,35 +98,40 @@ impl FoundLog {
             end: start,
             ..Self::default()
         };
-        let mut at = 0;
+
+        let mut segment_index = 0;
         let mut walk = source.walk_log();
         for item in &mut walk {
             let (file, item) = item?;
-            while !std::ptr::eq(file, &source.segments[at]) {
-                at += 1;
+            while !std::ptr::eq(file, &source.segments[segment_index]) {
+                segment_index += 1;
             }
             match item {
                 Item::Batch { position, batch } => {
-                    let segment = &mut log.segments[at];
+                    let segment = &mut log.segments[segment_index];
                     segment.index.push(batch.header(), position);
                     segment.bytes = position + batch.size() as u64;
-                    log.push(source, file, position, &batch)?;
+                    log.add_batch(source, file, position, &batch)?;
                 }
                 Item::Damage(damage) if damage.kind == DamageKind::TornTail => {
-                    log.add_tail(source, at, &damage, in_use);
+                    log.add_tail(source, segment_index, &damage, in_use);
                     break;
                 }
-                Item::Damage(damage) => log.add_damage(source, at, &damage),
+                Item::Damage(damage) => log.add_damage(source, segment_index, &damage),
             }
         }
+
+        // Complete batches after a torn write are truncated too, but they may name other voters.
         for item in walk {
             if let (_, Item::Batch { batch, .. }) = item?
                 && batch.is_control()
             {
                 let records = control::fetched(&batch).unwrap_or_default().into_iter();
-                log.control_after_cut.extend(records.map(|it| it.1));
+                log.control_after_cut
+                    .extend(records.map(|(_, record)| record));
             }
         }
+
         let mut findings = log.findings.iter();
         log.is_damaged = findings.any(|finding| finding.severity == Severity::Rot);
         Ok(log)
@@ -134,30 +146,35 @@ impl FoundLog {
         if end <= self.start || end > self.end {
             return None;
         }
-        let later = self.epochs.partition_point(|(_, start)| *start < end);
-        later.checked_sub(1).map(|at| self.epochs[at].0)
+        let earlier_epochs = self.epochs.partition_point(|(_, start)| *start < end);
+        earlier_epochs
+            .checked_sub(1)
+            .map(|index| self.epochs[index].0)
     }
 
-    fn push(
+    /// Checks a batch with a valid checksum, and adds its epoch, control records and counts.
+    fn add_batch(
         &mut self,
         source: &Source,
         file: &MetadataFile,
         position: u64,
         batch: &Batch,
     ) -> Result<()> {
-        let (path, base) = (&file.path, batch.base_offset());
+        let path = &file.path;
+        let base = batch.base_offset();
         let mut findings = Vec::new();
         let mut control = Vec::new();
         if batch.is_control() {
             let records = wire_records(path, batch);
             control = valid(&mut findings, "control-record", records)?.unwrap_or_default();
         } else {
-            self.surround(source, batch);
+            self.record_timestamps(source, batch);
         }
+
         let is_leader_change = matches!(control.first(), Some((_, Wire::LeaderChange(_))));
-        if let Some(what) = self.check_epoch(batch, is_leader_change) {
+        if let Some(problem) = self.check_epoch(batch, is_leader_change) {
             let what = format!(
-                "{} is damaged: the batch at byte {position} (offset {base}) {what}.",
+                "{} is damaged: the batch at byte {position} (offset {base}) {problem}.",
                 path.display()
             );
             findings.push(Finding::damage("epoch", path, what));
@@ -171,6 +188,7 @@ impl FoundLog {
             let finding = Finding::new(Severity::Wrong, "batch", path, what).advise(AS_WRITTEN);
             findings.push(finding.refuse(FaultKind::Unsupported));
         }
+
         for (offset, record) in control {
             if matches!(record, Wire::SnapshotHeader(_) | Wire::SnapshotFooter(_)) {
                 findings.push(misplaced(file, position, offset, &record));
@@ -181,6 +199,7 @@ impl FoundLog {
             let record = control::from_wire(record);
             self.control.extend(record.map(|record| (offset, record)));
         }
+
         self.valid_in_row = if findings.is_empty() {
             self.valid_in_row + 1
         } else {
@@ -192,6 +211,7 @@ impl FoundLog {
                 None => finding.at(position, base),
             });
         }
+
         if self.last_epoch() != Some(batch.epoch()) {
             self.epochs.push((batch.epoch(), base));
         }
@@ -202,25 +222,30 @@ impl FoundLog {
         Ok(())
     }
 
-    /// Records the timestamps around the end of a snapshot.
-    fn surround(&mut self, source: &Source, batch: &Batch) {
+    /// Records the timestamp of a batch with metadata records: as the newest one, and for each
+    /// snapshot that ends directly before or after the batch.
+    fn record_timestamps(&mut self, source: &Source, batch: &Batch) {
         let time = batch.max_timestamp();
         self.newest = Some((batch.epoch(), time));
         if let Some(around) = self.around.get_mut(&batch.base_offset()) {
             around.after = Some(time);
         }
+
         let end = batch.end_offset();
         let mut snapshots = source.checkpoints.iter();
         if snapshots.any(|file| file.offset() == end) {
-            let (before, after) = (time, None);
-            self.around
-                .insert(end, AdjacentTimestamps { before, after });
+            let timestamps = AdjacentTimestamps {
+                before: time,
+                after: None,
+            };
+            self.around.insert(end, timestamps);
         }
     }
 
-    /// A leader starts its epoch with a leader change and writes no other one (KIP-595). The epoch
-    /// in a batch header, which no checksum covers, is damaged if only one of the two is new. No
-    /// election can follow [`Epoch::END`].
+    /// Describes what is wrong with the epoch of the batch, which no checksum covers. A leader
+    /// starts its epoch with a LeaderChange record and writes no second one (KIP-595), so a batch
+    /// must have both a new epoch and that record, or neither. The epoch must also be below
+    /// [`Epoch::END`], which no election can follow.
     fn check_epoch(&self, batch: &Batch, is_leader_change: bool) -> Option<String> {
         let epoch = batch.epoch();
         if epoch >= Epoch::END {
@@ -228,24 +253,34 @@ impl FoundLog {
                 "has epoch {epoch}, after which no election is possible"
             ));
         }
-        let last = self.preceding_epoch?;
-        match (epoch == last, is_leader_change) {
-            (true, true) => Some(format!("is a leader change in the middle of epoch {last}")),
-            (false, false) => Some(format!(
-                "has epoch {epoch}, follows epoch {last} and is not a leader change"
-            )),
-            _ => None,
+
+        let previous = self.preceding_epoch?;
+        let is_new_epoch = epoch != previous;
+        if is_leader_change && !is_new_epoch {
+            return Some(format!(
+                "is a leader change in the middle of epoch {previous}"
+            ));
         }
+        if is_new_epoch && !is_leader_change {
+            return Some(format!(
+                "has epoch {epoch}, follows epoch {previous} and is not a leader change"
+            ));
+        }
+        None
     }
 
-    fn add_damage(&mut self, source: &Source, at: usize, damage: &Damage) {
-        let file = &source.segments[at];
+    /// Adds the finding for damage that is not a torn tail.
+    fn add_damage(&mut self, source: &Source, segment_index: usize, damage: &Damage) {
+        let file = &source.segments[segment_index];
         let what = format!("{}.", damage.sentence);
         let finding = Finding::damage("batch", &damage.path, what);
         let finding = finding.at(damage.position, damage.offset);
         self.preceding_epoch = None;
         self.valid_in_row = 0;
-        let is_last = at + 1 == source.segments.len();
+
+        // `Log::restart` creates the new, empty segment at the snapshot before it removes the old
+        // ones. A crash in between leaves a gap that is no damage.
+        let is_last = segment_index + 1 == source.segments.len();
         let mut snapshots = source.checkpoints.iter();
         if damage.kind == DamageKind::Gap
             && (is_last && file.bytes == 0)
@@ -258,36 +293,41 @@ impl FoundLog {
         }
     }
 
-    fn add_tail(&mut self, source: &Source, at: usize, damage: &Damage, in_use: bool) {
+    /// Adds the finding for a torn tail, and plans its truncation unless another process is writing
+    /// there.
+    fn add_tail(&mut self, source: &Source, segment_index: usize, damage: &Damage, in_use: bool) {
         let what = format!("{}.", damage.sentence);
-        let finding = match in_use {
-            true => Finding::new(Severity::Note, TAIL, &damage.path, what)
-                .advise("The process that uses the directory is writing there."),
-            false => Finding::new(Severity::Torn, TAIL, &damage.path, what).advise(
+        let finding = if in_use {
+            Finding::new(Severity::Note, TAIL, &damage.path, what)
+                .advise("The process that uses the directory is writing there.")
+        } else {
+            Finding::new(Severity::Torn, TAIL, &damage.path, what).advise(
                 "A crash leaves incomplete writes, which were never acknowledged; the next start \
-                 removes them.",
-            ),
+ removes them.",
+            )
         };
         let finding = finding.at(damage.position, damage.offset);
         self.findings.push(finding);
         self.tail_damage = Some(damage.sentence.clone());
-        self.segments.truncate(at + 1);
+        self.segments.truncate(segment_index + 1);
         if in_use {
             return;
         }
-        let later = &source.segments[at + 1..];
-        let later_bytes: u64 = later.iter().map(|file| file.bytes).sum();
+
+        let later_segments = &source.segments[segment_index + 1..];
+        let later_bytes: u64 = later_segments.iter().map(|file| file.bytes).sum();
         self.cut = Some(Cut {
-            base: source.segments[at].offset(),
+            base: source.segments[segment_index].offset(),
             bytes: damage.position,
-            dropped: later.iter().map(MetadataFile::offset).collect(),
+            dropped: later_segments.iter().map(MetadataFile::offset).collect(),
             torn_bytes: damage.bytes_left + later_bytes,
             sentence: damage.sentence.clone(),
         });
     }
 }
 
-/// A control record that belongs into the other kind of file.
+/// The finding for a control record in the wrong kind of file, such as a SnapshotHeader in a log
+/// segment.
 pub(crate) fn misplaced(
     file: &MetadataFile,
     position: u64,

@@ -1,16 +1,16 @@
-//! Recovery of the partition's directory.
+//! Recovery of the metadata partition's directory when the node starts.
 //!
-//! `examine` reads everything and changes nothing. It returns a `Plan` with all findings. A
-//! start refuses the directory if a finding says so (`Plan::accept`), else it carries the plan
-//! out (`Plan::apply`): it deletes leftovers, cuts a torn tail, or restarts the log at a
-//! snapshot. Damage that other voters can replace is set aside first (`repair`). `fsck` prints
-//! the findings.
+//! `examine` reads everything and changes nothing. It returns a `Plan` with all findings. A start
+//! refuses the directory if a finding says so (`Plan::accept`). Otherwise it carries out the plan
+//! (`Plan::apply`): it deletes leftover files, truncates a torn tail (a last write that a crash
+//! interrupted), or restarts the log at a snapshot. Damaged files whose records other voters can
+//! replace are first moved to a subdirectory (`repair`). `fsck` prints the findings.
 //!
-//! Rules beside those in `log` and `snapshots`:
+//! The modules `log` and `snapshots` check the content of those files. These rules also apply:
 //! - Records that are known to have been durable must be there: below the commit offset in
 //!   `kraftd-commit`, the end of a snapshot, and the offset that a clean stop or a start marked.
-//! - A damaged log does not decide who the voters are (`peers`).
-//! - A lost vote is no reason to refuse: `raft` recovers it (`vote`).
+//! - The voter set in a damaged log does not decide whether there are other voters (`peers`).
+//! - A lost vote is no reason to refuse the directory: Raft recovers from that loss (`vote`).
 //! - A snapshot ahead of the log replaces it only if a leader can have sent it (`takeover`).
 //!
 //! Known limits:
@@ -69,44 +69,48 @@ use super::reader::Source;
 use super::snapshot::Summary;
 use super::snapshot::bootstrap::BOOTSTRAP_FILE;
 
-/// How a partition's directory is opened.
+/// The config for opening the directory of the metadata partition.
 #[derive(Clone, Debug)]
 pub struct OpenOptions {
-    /// The directory `__cluster_metadata-0`; created if it does not exist.
+    /// The directory `__cluster_metadata-0`. It is created if it does not exist.
     pub dir: PathBuf,
     pub node_id: Option<NodeId>,
-    /// The cluster's id, compared with the one in `kraftd-commit`.
+    /// The cluster id from `meta.properties`, which is compared with the one in `kraftd-commit`.
     pub cluster_id: String,
     pub segment_bytes: u64,
     pub segment_ms: i64,
-    /// `internal.metadata.delete.delay.millis`: how long a retired snapshot is kept.
+    /// `internal.metadata.delete.delay.millis`: how long an obsolete snapshot stays on disk after
+    /// it was renamed to `*.deleted`.
     pub snapshot_delete_delay_ms: u64,
     pub repair: RepairOptions,
 }
 
-/// When a start sets damaged files aside instead of refusing the directory.
+/// The facts and flags that decide whether a start moves damaged files aside, instead of refusing
+/// the directory.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RepairOptions {
-    /// The configuration names other controllers. The voter set on disk may name some, too.
+    /// Whether the config names other controllers. The voter set on disk may name some, too.
     pub has_peers: bool,
-    /// They cannot all be other names of this node.
+    /// Whether the config names a controller that cannot be this node under another address.
     pub has_certain_peers: bool,
-    /// The operator accepts that records are lost.
+    /// `--accept-lost-log`: the operator accepts that damaged records are lost.
     pub accept_lost_log: bool,
-    /// The operator chooses one of two histories.
+    /// `--keep-history`: which of two conflicting metadata logs the operator wants to keep.
     pub keep_history: Option<Choice>,
 }
 
 impl OpenOptions {
-    /// Plans the recovery of a start, after a repair if one is needed. `is_missing`: the directory
-    /// was formatted, and everything in it is missing.
-    pub(crate) fn plan(&self, is_missing: bool) -> Result<Plan> {
+    /// Plans the recovery of a start, after a repair if one is needed. `is_metadata_missing` says
+    /// that the node was formatted, but has neither a log nor a checkpoint.
+    pub(crate) fn plan(&self, is_metadata_missing: bool) -> Result<Plan> {
         let context = Context {
             node_id: self.node_id,
             cluster_id: Some(&self.cluster_id),
             repair: self.repair,
             ..Context::default()
         };
+
+        // A crash may have interrupted the repair of an earlier start.
         aside::finish(&self.dir)?;
         let mut plan = examine(&self.dir, context)?;
         if let Some(choice) = self.repair.keep_history
@@ -114,14 +118,17 @@ impl OpenOptions {
         {
             plan = examine(&self.dir, context)?;
         }
-        let refusals = plan.findings.iter().filter(|it| it.refusal.is_some());
-        let refusals: Vec<&Finding> = refusals.collect();
-        if (refusals.is_empty() && !is_missing)
-            || refusals.iter().any(|it| !it.is_repairable)
-            || !self.may_repair(&plan)?
-        {
+
+        // Repair only if that removes every reason to refuse the directory. Otherwise leave the
+        // files as they are, and let `accept` report the refusal, if there is one.
+        let findings = plan.findings.iter();
+        let refusals = Vec::from_iter(findings.filter(|finding| finding.refusal.is_some()));
+        let needs_repair = !refusals.is_empty() || is_metadata_missing;
+        let is_repairable = refusals.iter().all(|finding| finding.is_repairable);
+        if !needs_repair || !is_repairable || !self.may_repair(&plan)? {
             return plan.accept(self.repair);
         }
+
         if refusals.is_empty() {
             warn!("{} is missing or empty", self.dir.display());
         }
@@ -132,6 +139,8 @@ impl OpenOptions {
         examine(&self.dir, context)?.accept(self.repair)
     }
 
+    /// Whether this start may drop damaged records: other controllers can replace them, or the
+    /// operator accepts the loss.
     fn may_repair(&self, plan: &Plan) -> Result<bool> {
         if plan.has_peers(self.repair) {
             return Ok(true);
@@ -139,159 +148,185 @@ impl OpenOptions {
         if !self.repair.accept_lost_log {
             return Ok(false);
         }
-        let has_start = plan.log.start == Offset::ZERO && plan.log.batches > 0;
-        if has_start || plan.has_bootstrap || plan.valid_snapshot()?.is_some() {
+
+        // No other node can send the metadata, so some of it must be left on this one.
+        let has_log_from_zero = plan.log.start == Offset::ZERO && plan.log.batches > 0;
+        if has_log_from_zero || plan.has_bootstrap || plan.valid_snapshot()?.is_some() {
             return Ok(true);
         }
-        let sentence = format!(
+        let message = format!(
             "{} has neither an intact checkpoint nor the start of the log, so --accept-lost-log \
              has no metadata to continue with: restore the directory from a backup.",
             self.dir.display()
         );
-        Err(StorageFault::new(FaultKind::Missing, &self.dir, sentence))
+        Err(StorageFault::new(FaultKind::Missing, &self.dir, message))
     }
 }
 
-/// What recovery knows beside the directory.
+/// The inputs of [`examine`] that do not come from the files of the directory.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Context<'a> {
     pub(crate) node_id: Option<NodeId>,
     pub(crate) cluster_id: Option<&'a str>,
-    /// A process may be writing to the directory. A start holds the lock.
+    /// Whether another process may be writing to the directory. False at a start, which holds the
+    /// lock.
     pub(crate) in_use: bool,
-    /// Read all snapshots, not only the newest valid one.
+    /// Whether to read all snapshots, instead of stopping at the newest valid one.
     pub(crate) read_all: bool,
     pub(crate) repair: RepairOptions,
 }
 
-/// The result of [`examine`].
+/// What [`examine`] found in the directory, and what a start has to change there.
 #[derive(Debug)]
 pub(crate) struct Plan {
     pub(crate) source: Source,
     pub(crate) log: FoundLog,
     pub(crate) findings: Vec<Finding>,
+    /// The content of `kraftd-commit`, if the file exists and is valid.
     pub(crate) mark: Option<CommitMark>,
     /// The content of `leader-epoch-checkpoint`.
     pub(crate) epochs: Option<Vec<(Epoch, Offset)>>,
     pub(crate) vote: FoundVote,
-    /// The log restarts at this snapshot.
+    /// The snapshot that is ahead of the log, if any. The start empties the log and continues it
+    /// from there.
     pub(crate) restart_at: Option<OffsetAndEpoch>,
+    /// Files that the start deletes, such as temporary files and obsolete snapshots.
     pub(crate) leftovers: Vec<PathBuf>,
     /// Snapshots that are damaged or belong to another log.
     pub(crate) rejected: Vec<OffsetAndEpoch>,
-    /// Snapshots that are kept, ascending, without the bootstrap snapshot.
+    /// The snapshots that the start keeps, in ascending order, without the bootstrap snapshot.
     snapshots: Vec<OffsetAndEpoch>,
+    /// Whether the start keeps a bootstrap snapshot, the checkpoint with offset 0 and epoch 0.
     has_bootstrap: bool,
-    /// Control records of the newest snapshot, with its last offset.
-    base: Option<(Offset, Vec<ControlRecord>)>,
+    /// The last offset that the newest snapshot covers, and that snapshot's control records.
+    snapshot_control: Option<(Offset, Vec<ControlRecord>)>,
     has_partition_metadata: bool,
     node_id: Option<NodeId>,
-    /// The content of `kraftd-voters`, while the node lacks records.
+    /// The voters in `kraftd-voters`. The file is read only while the node lacks records that it
+    /// lost.
     former_voters: Vec<VoterNode>,
-    /// The content of `kraftd-origin`, while the log has no records.
-    run: Option<Run>,
+    /// The content of `kraftd-origin`. The file is read only while the log has no records.
+    origin: Option<Run>,
 }
 
 /// Reads the directory and plans its recovery.
 pub(crate) fn examine(dir: &Path, context: Context<'_>) -> Result<Plan> {
-    // A process may be writing. These files are behind the log, so they are read before it.
+    // Another process may be writing. These two files lag behind the log, so they are read first:
+    // otherwise they could name records that the log did not have when it was read.
     let mark = commit_file::read(&dir.join(COMMIT_FILE));
     let epochs = epoch_checkpoint::read(&dir.join(EPOCH_CHECKPOINT_FILE));
     let source = Source::open_partition(dir)?;
     let mut log = FoundLog::read(&source, context.in_use)?;
+
     let mut findings = Vec::new();
     let has_partition_metadata = check_files(&source, &mut findings)?;
-    let described = findings.len();
+
+    // The repair also replaces these two files, so it removes damage in them.
+    let first_new_finding = findings.len();
     let mark = valid(&mut findings, "commit-mark", mark)?.flatten();
     let epochs = valid(&mut findings, "epochs", epochs)?.flatten();
-    for finding in &mut findings[described..] {
+    for finding in &mut findings[first_new_finding..] {
         finding.is_repairable =
             finding.refusal == Some(FaultKind::Damaged) && fs::is_file(&finding.path);
     }
-    let mut of_vote = Vec::new();
+
+    let mut vote_findings = Vec::new();
     let mut plan = Plan {
         mark,
         epochs,
-        // The epoch of the vote is ahead of the log, so it is read after it.
-        vote: FoundVote::read(&source, &log, &mut of_vote)?,
+        // A node stores a new epoch before it has records of that epoch, so the vote is read after
+        // the log.
+        vote: FoundVote::read(&source, &log, &mut vote_findings)?,
         has_partition_metadata,
         node_id: context.node_id,
         former_voters: Vec::new(),
-        run: None,
+        origin: None,
         restart_at: None,
         leftovers: source.listing.leftovers.clone(),
         rejected: Vec::new(),
         snapshots: Vec::new(),
         has_bootstrap: false,
-        base: None,
+        snapshot_control: None,
         source,
         findings,
         log: FoundLog::default(),
     };
+
     plan.check_cluster(context.cluster_id);
     plan.check_presence();
     plan.findings.append(&mut log.findings);
     plan.log = log;
+
     let newest = plan.check_snapshots(context.read_all)?;
     if let Some((id, summary)) = &newest {
         plan.check_restart(*id, summary, context.node_id);
     }
+
     if LossSeverity::from(plan.vote.state.loss) == LossSeverity::Lost {
         let read = voters_file::read(&plan.path(VOTERS_FILE));
-        plan.former_voters = valid(&mut of_vote, "file", read)?.unwrap_or_default();
+        plan.former_voters = valid(&mut vote_findings, "file", read)?.unwrap_or_default();
     }
     if plan.log.batches == 0 {
-        plan.run = valid(&mut of_vote, "file", Run::read(dir))?.flatten();
+        plan.origin = valid(&mut vote_findings, "file", Run::read(dir))?.flatten();
     }
-    let (described, newest_id) = (plan.findings.len(), newest.as_ref().map(|(id, _)| *id));
+
+    // Of equally serious refusals, a start reports the first. So those about the end of the log are
+    // put before those about the vote and the bootstrap snapshot.
+    let first_new_finding = plan.findings.len();
+    let newest_id = newest.as_ref().map(|(id, _)| *id);
     plan.select_files(newest)?;
-    let mut of_files = plan.findings.split_off(described);
+    let mut bootstrap_findings = plan.findings.split_off(first_new_finding);
     plan.check_end(newest_id, context.repair);
-    plan.findings.append(&mut of_vote);
-    plan.findings.append(&mut of_files);
+    plan.findings.append(&mut vote_findings);
+    plan.findings.append(&mut bootstrap_findings);
+
     plan.note_restart();
     Ok(plan)
 }
 
-/// Checks that all files of the log are regular files, and whether `partition.metadata` exists.
+/// Adds a finding for each file of the log that is not a regular file, and checks
+/// `partition.metadata`. Returns whether that file exists and is valid.
 fn check_files(source: &Source, findings: &mut Vec<Finding>) -> Result<bool> {
     for path in &source.listing.beside_logs {
         valid(findings, "file", atomic::is_file(path))?;
     }
     let unusable = source.unusable.iter().cloned();
     findings.extend(unusable.map(|fault| Finding::from_fault("file", fault)));
+
     let path = source.dir.join(PARTITION_METADATA_FILE);
-    let found = valid(
+    let exists = valid(
         findings,
         "partition-metadata",
         partition_metadata::check(&path),
     )?;
-    if found == Some(false) && source.has_records() {
+    if exists == Some(false) && source.has_records() {
         let what = format!("{} is missing; the next start writes it.", path.display());
         findings.push(Finding::note("partition-metadata", &path, what));
     }
-    Ok(found == Some(true))
+    Ok(exists == Some(true))
 }
 
 impl Plan {
     /// Returns the plan if a start may carry it out, and logs the findings that do not prevent it.
     ///
     /// # Errors
-    /// The first finding that does. One that no repair removes comes before the others. If the
-    /// error offers `--accept-lost-log`, it names all findings that the option waives.
+    /// The first finding that prevents the start. One that no repair removes takes precedence. If
+    /// the error offers `--accept-lost-log`, it names all findings that the option waives.
     pub(crate) fn accept(self, options: RepairOptions) -> Result<Self> {
-        let refusals = (self.findings.iter()).filter_map(|it| Some((it, it.refusal?)));
-        if let Some((finding, kind)) = refusals.min_by_key(|(it, _)| it.is_repairable) {
-            let sentence = if finding.offers_loss {
+        let refusals =
+            (self.findings.iter()).filter_map(|finding| Some((finding, finding.refusal?)));
+        if let Some((finding, kind)) = refusals.min_by_key(|(finding, _)| finding.is_repairable) {
+            let message = if finding.offers_loss {
                 self.refusal_with_option(finding, options)
             } else {
                 finding.sentence()
             };
             return Err(StorageFault {
                 offers_loss: finding.offers_loss,
-                ..StorageFault::new(kind, &finding.path, sentence)
+                ..StorageFault::new(kind, &finding.path, message)
             });
         }
+
         for finding in &self.findings {
             if finding.severity > Severity::Torn {
                 warn!("{}", finding.sentence());
@@ -300,20 +335,20 @@ impl Plan {
         Ok(self)
     }
 
-    /// The newest voter set, if there is one (KIP-853).
+    /// The newest voter set in the log, or else in the newest snapshot (KIP-853).
     pub(crate) fn voters(&self) -> Option<&[VoterNode]> {
-        voters(self.later_control()).or_else(|| {
-            self.base
+        last_voter_set(self.later_control()).or_else(|| {
+            self.snapshot_control
                 .as_ref()
-                .and_then(|(_, records)| voters(records.iter()))
+                .and_then(|(_, records)| last_voter_set(records.iter()))
         })
     }
 
     /// The control records of the log after the newest snapshot.
     fn later_control(&self) -> impl DoubleEndedIterator<Item = &ControlRecord> {
-        let covered = self.base.as_ref().map(|(offset, _)| *offset);
+        let snapshot_last_offset = self.snapshot_control.as_ref().map(|(offset, _)| *offset);
         let later = self.log.control.iter();
-        let later = later.filter(move |(offset, _)| Some(*offset) > covered);
+        let later = later.filter(move |(offset, _)| Some(*offset) > snapshot_last_offset);
         later.map(|(_, record)| record)
     }
 
@@ -321,12 +356,14 @@ impl Plan {
         self.source.dir.join(name)
     }
 
-    /// Syncs everything that the plan relies on, before the first change. A killed process and a
-    /// copy leave bytes and names that are only in the page cache. Creates a missing directory.
+    /// Fsyncs everything that the plan relies on, before the first change: a killed process or a
+    /// copy can leave data and directory entries that are only in the page cache. Creates the
+    /// directory if it is missing.
     fn make_durable(&self) -> Result<()> {
         let dir = &self.source.dir;
         fs::create_dir_all(dir).context("create directory", dir)?;
-        let inside = [
+
+        let partition_files = [
             VOTE_FILE,
             VOTERS_FILE,
             QUORUM_STATE_FILE,
@@ -334,19 +371,27 @@ impl Plan {
             EPOCH_CHECKPOINT_FILE,
             PARTITION_METADATA_FILE,
         ];
-        let beside = [META_PROPERTIES_FILE, BOOTSTRAP_FILE].map(|name| dir.with_file_name(name));
-        let small = inside.map(|name| self.path(name)).into_iter().chain(beside);
-        let large = self.source.files().map(|file| file.path.clone());
-        for path in small.chain(large).filter(|path| fs::is_file(path)) {
+        let log_dir_files =
+            [META_PROPERTIES_FILE, BOOTSTRAP_FILE].map(|name| dir.with_file_name(name));
+        let state_files = partition_files
+            .map(|name| self.path(name))
+            .into_iter()
+            .chain(log_dir_files);
+        let record_files = self.source.files().map(|file| file.path.clone());
+        for path in state_files
+            .chain(record_files)
+            .filter(|path| fs::is_file(path))
+        {
             let file = File::open(&path).context("open", &path)?;
             file.sync_data().context("sync", &path)?;
         }
+
         atomic::sync_dir(dir)?;
         atomic::sync_path(dir.parent().unwrap_or(dir))
     }
 
-    /// Java accepts another cluster id in `meta.properties`, and so does a start: operators give a
-    /// copy of a cluster its own id like this.
+    /// Warns if `meta.properties` has another cluster id than `kraftd-commit`. Like the Java
+    /// controller, a start accepts that: it is how operators give a copy of a cluster its own id.
     fn check_cluster(&mut self, cluster_id: Option<&str>) {
         if let (Some(mark), Some(id)) = (&self.mark, cluster_id)
             && mark.cluster_id != id
@@ -365,7 +410,7 @@ impl Plan {
         }
     }
 
-    /// The log must not be missing if there was one.
+    /// Refuses a directory without a log segment if its other files show that it once had a log.
     fn check_presence(&mut self) {
         let dir = &self.source.dir;
         let commit = self.mark.as_ref().map(|mark| mark.commit.offset);
@@ -381,35 +426,39 @@ impl Plan {
         }
     }
 
-    /// Returns the newest usable snapshot.
+    /// Decides which snapshots are usable, and returns the newest of them.
     fn check_snapshots(&mut self, read_all: bool) -> Result<Option<(OffsetAndEpoch, Summary)>> {
-        let found = Snapshots::select(&self.source, &self.log, read_all)?;
-        self.findings.extend(found.findings);
-        self.snapshots = found.ids;
-        self.rejected = found.rejected;
-        Ok(self.snapshots.last().copied().zip(found.newest))
+        let selected = Snapshots::select(&self.source, &self.log, read_all)?;
+        self.findings.extend(selected.findings);
+        self.snapshots = selected.ids;
+        self.rejected = selected.rejected;
+        Ok(self.snapshots.last().copied().zip(selected.newest))
     }
 
-    /// Plans a restart of the log at the newest snapshot if that is ahead.
+    /// Plans a restart of the log at the newest snapshot if that is ahead of the log. If no leader
+    /// can have sent such a snapshot, adds a refusal instead.
     fn check_restart(&mut self, id: OffsetAndEpoch, summary: &Summary, node_id: Option<NodeId>) {
         let log = &self.log;
+        // A node fsyncs its log before it fetches a snapshot. So a torn tail before the end of the
+        // snapshot is damage, which `check_end` reports.
         if log.cut.is_some() && log.end < id.offset {
-            return; // A node syncs its log before it fetches a snapshot, so the tail is damaged.
+            return;
         }
+
         let evidence = takeover::Evidence {
             end: log.end,
             epoch: log.last_epoch(),
             newest: log.newest,
             node_id,
             quorum_state: self.vote.file.as_ref().map(|_| &self.vote.state),
-            voters: voters(log.control.iter().map(|(_, record)| record))
-                .or_else(|| voters(summary.control.iter())),
+            voters: last_voter_set(log.control.iter().map(|(_, record)| record))
+                .or_else(|| last_voter_set(summary.control.iter())),
         };
         let path = self.path(&checkpoint_name(id));
-        if let Some(why) = evidence.contradiction(id, summary.last_timestamp) {
+        if let Some(reason) = evidence.contradiction(id, summary.last_timestamp) {
             let what = format!(
                 "{} has epoch {} and ends at offset {}, but the log ends at offset {} and was not \
-                 replaced by a snapshot of a leader: {why}.",
+                 replaced by a snapshot of a leader: {reason}.",
                 path.display(),
                 id.epoch,
                 id.offset,
@@ -425,9 +474,15 @@ impl Plan {
         }
     }
 
+    /// Adds a note about the planned restart of the log, unless the start is refused anyway.
     fn note_restart(&mut self) {
-        let is_refused = self.findings.iter().any(|it| it.refusal.is_some());
-        if let Some(id) = self.restart_at.filter(|_| !is_refused) {
+        let is_refused = self
+            .findings
+            .iter()
+            .any(|finding| finding.refusal.is_some());
+        if let Some(id) = self.restart_at
+            && !is_refused
+        {
             let path = self.path(&checkpoint_name(id));
             let what = format!(
                 "{} is ahead of the log, which ends at offset {}: at the next start, the log \
@@ -439,31 +494,39 @@ impl Plan {
         }
     }
 
-    /// The log must reach everything that is known to have been durable, with the same epoch.
+    /// Checks that the log reaches every offset that is known to have been durable, and that its
+    /// record at the commit offset has the committed epoch.
     fn check_end(&mut self, newest: Option<OffsetAndEpoch>, options: RepairOptions) {
+        // Without a restart of the log, a gap before the last segment has no excuse.
         if self.restart_at.is_none() {
             self.findings.extend(self.log.restart.take());
         }
+
         let Some(last) = self.log.segments.last() else {
             return;
         };
         let path = log_path(&self.source.dir, last.base);
         let end = self.restart_at.map_or(self.log.end, |id| id.offset);
-        // Nothing limits what the end of Java's log had: it can have added voters.
-        let is_unlimited = self.log.cut.is_some() && !self.source.listing.has_current_commit;
-        let hidden = (is_unlimited && self.hides_peers(options))
+
+        // If the Java controller wrote the log, nothing shows how much was committed. So the
+        // unreadable end may have held the records that added other voters.
+        let is_commit_unknown = self.log.cut.is_some() && !self.source.listing.has_current_commit;
+        let hidden_voters = (is_commit_unknown && self.hides_peers(options))
             .then(|| "the lost records may have added other controllers as voters".to_owned());
-        if let Some(known) = self.lost_records(end, newest).or(hidden) {
+
+        if let Some(evidence) = self.evidence_of_lost_records(end, newest).or(hidden_voters) {
+            // What looked like a torn tail is damage, so its finding becomes a refusal.
             let mut findings = self.findings.iter_mut();
             if let Some(what) = &self.log.tail_damage
                 && let Some(tail) = findings.rfind(|finding| finding.check == TAIL)
             {
                 tail.severity = Severity::Rot;
-                tail.what = format!("{what}, but {known}: this is damage, not a torn tail.");
+                tail.what = format!("{what}, but {evidence}: this is damage, not a torn tail.");
                 *tail = tail.clone().repairable();
                 return;
             }
-            let what = format!("{} ends at offset {end}, but {known}.", path.display());
+
+            let what = format!("{} ends at offset {end}, but {evidence}.", path.display());
             let finding = Finding::damage(TAIL, &path, what);
             self.findings.push(finding.at(last.bytes, end));
         } else if let (Some(mark), None) = (&self.mark, self.restart_at)
@@ -481,8 +544,13 @@ impl Plan {
         }
     }
 
-    /// Why the log must have had records at or after `end`, in words.
-    fn lost_records(&self, end: Offset, newest: Option<OffsetAndEpoch>) -> Option<String> {
+    /// The evidence that the log once had records at or after `end`, as a clause for a message.
+    /// `None` if there is no such evidence.
+    fn evidence_of_lost_records(
+        &self,
+        end: Offset,
+        newest: Option<OffsetAndEpoch>,
+    ) -> Option<String> {
         let log = &self.log;
         if let Some(id) = newest.filter(|id| log.cut.is_some() && id.offset > log.end) {
             return Some(format!(
@@ -491,22 +559,26 @@ impl Plan {
                 id.offset
             ));
         }
+
         let commit = self.mark.as_ref().map(|mark| mark.commit.offset);
         if let Some(commit) = commit.filter(|commit| *commit > end) {
             return Some(format!("everything below offset {commit} was committed"));
         }
+
         let closed = self.source.listing.closed_at.last();
-        // A log that a snapshot replaces can be longer than the snapshot.
+        // A log that a snapshot replaces can be longer than the snapshot, so compare with both
+        // ends.
         if let Some(closed) = closed.filter(|closed| **closed > end.max(log.end)) {
             return Some(format!(
                 "the log was closed cleanly at offset {closed}, or had reached that offset at an \
                  earlier start"
             ));
         }
-        // Only the epoch checkpoint shows that an emptied log had records.
+
+        // If the log has no records, only `leader-epoch-checkpoint` can show that it once had some.
         let (epoch, start) = *self.epochs.as_ref()?.last()?;
         let had_records = match self.restart_at {
-            // An earlier restart may have left an empty log at `start`.
+            // An earlier restart of the log may have left it empty at `start`, which is no loss.
             Some(_) => start > log.start || log.start == Offset::ZERO,
             None => start > log.end,
         };
@@ -515,19 +587,21 @@ impl Plan {
         })
     }
 
-    /// Selects the snapshots to keep and their control records. The others are leftovers.
+    /// Selects the snapshots to keep, and stores the control records of the newest. Snapshots that
+    /// end before the log starts, and an empty bootstrap snapshot, become leftovers.
     fn select_files(&mut self, newest: Option<(OffsetAndEpoch, Summary)>) -> Result<()> {
-        self.base = newest.map(|(id, summary)| (id.offset.prev(), summary.control));
+        self.snapshot_control = newest.map(|(id, summary)| (id.offset.prev(), summary.control));
         let start = self.restart_at.map_or(self.log.start, |id| id.offset);
         self.snapshots
             .retain(|id| id.offset >= start && Some(*id) >= self.restart_at);
+
         for file in &self.source.checkpoints {
-            let is_old = file.offset() < start;
+            let is_before_log_start = file.offset() < start;
             let mut is_torn = false;
             if file.id() == Some(OffsetAndEpoch::BOOTSTRAP) {
                 match check_bootstrap(file, &self.log)? {
-                    Ok(summary) if self.base.is_none() => {
-                        self.base = Some((Offset(-1), summary.control));
+                    Ok(summary) if self.snapshot_control.is_none() => {
+                        self.snapshot_control = Some((Offset(-1), summary.control));
                     }
                     Ok(_) => {}
                     Err(finding) => {
@@ -535,9 +609,9 @@ impl Plan {
                         self.findings.push(finding);
                     }
                 }
-                self.has_bootstrap = !is_old && !is_torn;
+                self.has_bootstrap = !is_before_log_start && !is_torn;
             }
-            if is_old || is_torn {
+            if is_before_log_start || is_torn {
                 self.leftovers.push(file.path.clone());
             }
         }
@@ -545,8 +619,8 @@ impl Plan {
     }
 }
 
-/// The voter set of the last record that has one.
-fn voters<'a>(
+/// The voter set of the last VotersRecord among `records`.
+fn last_voter_set<'a>(
     records: impl DoubleEndedIterator<Item = &'a ControlRecord>,
 ) -> Option<&'a [VoterNode]> {
     records.rev().find_map(|record| match record {

@@ -1,42 +1,59 @@
-//! Whether a node with a damaged log has other voters. The log before the damage does not decide
-//! that: the first voter of a quorum that has grown was the only one there.
+//! Decides whether a node with a damaged log has other voters. The voter set before the damage is
+//! not enough for that: if a quorum has grown from one voter, the start of the log names only that
+//! one.
 
 use kraftd_core::raft::{ControlRecord, VoterNode};
 use kraftd_core::types::{NodeId, ReplicaKey, Uuid};
 
-use super::{Plan, RepairOptions, voters};
+use super::{Plan, RepairOptions, last_voter_set};
 
 impl Plan {
-    /// The voters of a dynamic quorum according to all that can be read, also after damage. Empty
-    /// unless they include another node.
+    /// The voters of a dynamic quorum, from all readable files and records, including those after
+    /// damage. Empty unless they include another node.
     pub(super) fn known_voters(&self) -> Vec<VoterNode> {
-        let Some(own) = self.node_id else {
+        let Some(local_id) = self.node_id else {
             return Vec::new();
         };
-        let has_other = |nodes: &[VoterNode]| nodes.iter().any(|it| it.key.id != own);
-        let newest = voters(self.log.control_after_cut.iter()).or_else(|| self.voters());
+        let has_other_node =
+            |nodes: &[VoterNode]| nodes.iter().any(|voter| voter.key.id != local_id);
+        let newest = last_voter_set(self.log.control_after_cut.iter()).or_else(|| self.voters());
         let mut known = newest.unwrap_or_default().to_vec();
-        if !has_other(&known) && !self.former_voters.is_empty() {
+
+        // An earlier repair saved the voters before it moved away the log that named them.
+        if !has_other_node(&known) && !self.former_voters.is_empty() {
             return self.former_voters.clone();
         }
+
+        // The VotersRecord may be lost, but leaders and candidates were voters too.
         let is_dynamic = newest.is_some() || self.vote.state.kraft_version > 0;
-        if !has_other(&known) && is_dynamic {
-            for id in self.named_ids().chain([own]) {
-                if known.iter().all(|it| it.key.id != id) {
-                    known.push(without_address(id));
+        if !has_other_node(&known) && is_dynamic {
+            for id in self.ids_from_elections().chain([local_id]) {
+                if known.iter().all(|voter| voter.key.id != id) {
+                    known.push(voter_without_address(id));
                 }
             }
         }
-        Some(known).filter(|it| has_other(it)).unwrap_or_default()
+        if has_other_node(&known) {
+            known
+        } else {
+            Vec::new()
+        }
     }
 
-    /// The nodes in the election state, and in the leader changes after the newest voter set.
-    fn named_ids(&self) -> impl Iterator<Item = NodeId> {
+    /// The node ids in the election state, and in the LeaderChange records after the newest voter
+    /// set.
+    fn ids_from_elections(&self) -> impl Iterator<Item = NodeId> {
         let states = self.vote.file.iter().chain([&self.vote.state]);
-        let elected = states.flat_map(|it| it.leader.into_iter().chain(it.voted.map(|it| it.id)));
+        let elected = states.flat_map(|state| {
+            state
+                .leader
+                .into_iter()
+                .chain(state.voted.map(|key| key.id))
+        });
+
         let records = self.later_control().chain(&self.log.control_after_cut);
         let later = records.rev();
-        let later = later.take_while(|it| !matches!(it, ControlRecord::Voters(_)));
+        let later = later.take_while(|record| !matches!(record, ControlRecord::Voters(_)));
         elected.chain(later.flat_map(|record| match record {
             ControlRecord::LeaderChange { voters, .. } => voters.clone(),
             ControlRecord::KraftVersion(_) | ControlRecord::Voters(_) => Vec::new(),
@@ -44,15 +61,18 @@ impl Plan {
     }
 
     fn is_only_voter_of_log(&self) -> bool {
-        let is_own = |only: &VoterNode| Some(only.key.id) == self.node_id;
-        matches!(self.voters(), Some([only]) if is_own(only)) && self.source.has_records()
+        let is_local = |only: &VoterNode| Some(only.key.id) == self.node_id;
+        matches!(self.voters(), Some([only]) if is_local(only)) && self.source.has_records()
     }
 
     /// Whether other controllers can replace damaged records.
     pub(super) fn has_peers(&self, options: RepairOptions) -> bool {
-        let is_configured = match self.is_only_voter_of_log() {
-            true => options.has_certain_peers,
-            false => options.has_peers,
+        // If the log names only this node, an address in the config may just be another name for
+        // it.
+        let is_configured = if self.is_only_voter_of_log() {
+            options.has_certain_peers
+        } else {
+            options.has_peers
         };
         is_configured || self.known_voters().len() > 1
     }
@@ -63,7 +83,7 @@ impl Plan {
     }
 }
 
-fn without_address(id: NodeId) -> VoterNode {
+fn voter_without_address(id: NodeId) -> VoterNode {
     let directory = Uuid::nil();
     VoterNode {
         key: ReplicaKey { id, directory },

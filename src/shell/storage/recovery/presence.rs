@@ -1,4 +1,4 @@
-//! Checks that `meta.properties` and the metadata are both there: `format` leaves both.
+//! Checks that a log directory has both `meta.properties` and the metadata, as `format` leaves it.
 //!
 //! `kafka-storage format` and `kraftd format` write the first records of a controller: 3.9 to 4.3
 //! to `bootstrap.checkpoint` in the metadata log directory, 4.4 and kraftd to the checkpoint 0-0 in
@@ -21,60 +21,65 @@ use crate::storage::reader::Source;
 use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 
 /// Refuses to format a log directory without `meta.properties` that contains the metadata of a
-/// cluster, unless that is the cluster `wanted`.
-pub fn check_unformatted(root: &Path, wanted: Option<&str>) -> Result<()> {
+/// cluster, unless that is the cluster `cluster_id`.
+pub fn check_unformatted(root: &Path, cluster_id: Option<&str>) -> Result<()> {
     let partition = root.join(PARTITION_DIR);
     if !Source::open_partition(&partition)?.has_records() {
         return Ok(());
     }
-    // An unreadable file counts as missing here.
+    // An unreadable `kraftd-commit` counts as missing: the cluster id is then unknown.
     let mark = commit_file::read(&partition.join(COMMIT_FILE)).unwrap_or_default();
-    let known = mark.map(|mark| mark.cluster_id);
-    if known.is_some() && known.as_deref() == wanted {
+    let stored_id = mark.map(|mark| mark.cluster_id);
+    if stored_id.is_some() && stored_id.as_deref() == cluster_id {
         return Ok(());
     }
-    let owner = known.map_or_else(
+
+    let owner = stored_id.map_or_else(
         || "a cluster with an unknown id".to_owned(),
         |id| format!("the cluster {id}"),
     );
-    let other = wanted.map_or_else(String::new, |id| format!(" and not of {id}"));
+    let mismatch = cluster_id.map_or_else(String::new, |id| format!(" and not of {id}"));
     let path = root.join(META_PROPERTIES_FILE);
     let partition = partition.display();
-    let sentence = format!(
-        "{} is missing, but {partition} contains metadata of {owner}{other}: put the file back \
+    let message = format!(
+        "{} is missing, but {partition} contains metadata of {owner}{mismatch}: put the file back \
          from a backup, or run `kraftd format -g` with the id of that cluster. To start with an \
          empty directory, move {partition} away first.",
         path.display()
     );
-    Err(StorageFault::new(FaultKind::Identity, &path, sentence))
+    Err(StorageFault::new(FaultKind::Identity, &path, message))
 }
 
-/// `misplaced::check` for the directories of a node in which it would begin empty.
+/// Checks that no directory in which the node would start empty is configured one level above or
+/// below its data (`misplaced::check`).
 ///
 /// # Errors
-/// The first directory whose data may be one level off.
+/// For the first directory whose data may be in its parent or in a subdirectory.
 pub fn check_placement(metadata_log_dir: &Path, log_dirs: &[PathBuf]) -> Result<()> {
     let others = log_dirs.iter().map(PathBuf::as_path);
-    let own = Vec::from_iter([metadata_log_dir].into_iter().chain(others));
+    let all_dirs = Vec::from_iter([metadata_log_dir].into_iter().chain(others));
     let log = Source::open_partition(&metadata_log_dir.join(PARTITION_DIR));
     let is_new = log.is_ok_and(|log| !log.has_records());
-    let mut empty =
-        (own.iter()).filter(|dir| !is_formatted(dir) || is_new && **dir == metadata_log_dir);
-    empty.try_for_each(|dir| misplaced::check(dir, &own))
+
+    let mut empty_dirs =
+        (all_dirs.iter()).filter(|dir| !is_formatted(dir) || is_new && **dir == metadata_log_dir);
+    empty_dirs.try_for_each(|dir| misplaced::check(dir, &all_dirs))
 }
 
-/// An empty file that shows that a directory with `bootstrap.checkpoint` is no longer new. A new
-/// format gives the directory another id.
-fn start_mark(root: &Path) -> Option<PathBuf> {
+/// The path of the empty marker file which shows that a node has started on a directory with
+/// `bootstrap.checkpoint`. The name contains the directory id, so the marker does not outlast a new
+/// format.
+fn started_marker_path(root: &Path) -> Option<PathBuf> {
     let meta = MetaProperties::read(&root.join(META_PROPERTIES_FILE)).ok()??;
     Some(root.join(format!(".kraftd-started-{}", base64url(meta.directory_id?))))
 }
 
-/// Called once the directory has a log.
+/// Creates the marker file, once the directory has a log. From then on, `bootstrap.checkpoint`
+/// alone no longer counts as the node's metadata.
 pub(crate) fn mark_started(root: &Path) -> Result<()> {
-    match start_mark(root) {
-        Some(mark) if fs::exists(&root.join(BOOTSTRAP_FILE)) && !fs::exists(&mark) => {
-            atomic::replace(&mark, b"")
+    match started_marker_path(root) {
+        Some(marker) if fs::exists(&root.join(BOOTSTRAP_FILE)) && !fs::exists(&marker) => {
+            atomic::replace(&marker, b"")
         }
         _ => Ok(()),
     }
@@ -87,23 +92,31 @@ pub(crate) fn mark_started(root: &Path) -> Result<()> {
 pub(crate) fn check_metadata(root: &Path) -> Result<()> {
     let partition = root.join(PARTITION_DIR);
     let source = Source::open_partition(&partition)?;
-    // A crash can leave an empty checkpoint 0-0.
+
+    // A crash can leave an empty bootstrap snapshot, which holds no metadata.
     let mut checkpoints = source.checkpoints.iter();
-    if !source.listing.logs.is_empty()
-        || checkpoints.any(|it| it.id() != Some(OffsetAndEpoch::BOOTSTRAP) || it.bytes > 0)
-        || (fs::exists(&root.join(BOOTSTRAP_FILE))
-            && !start_mark(root).is_some_and(|it| fs::exists(&it)))
+    let has_checkpoint =
+        checkpoints.any(|file| file.id() != Some(OffsetAndEpoch::BOOTSTRAP) || file.bytes > 0);
+    if !source.listing.logs.is_empty() || has_checkpoint {
+        return Ok(());
+    }
+
+    // Releases up to 4.3 can format a node with nothing but `bootstrap.checkpoint`.
+    if fs::exists(&root.join(BOOTSTRAP_FILE))
+        && !started_marker_path(root).is_some_and(|marker| fs::exists(&marker))
     {
         return Ok(());
     }
-    let what = match fs::exists(&partition) {
-        true => "has no log segment (*.log) and no checkpoint (*.checkpoint)",
-        false => "is missing",
+
+    let problem = if fs::exists(&partition) {
+        "has no log segment (*.log) and no checkpoint (*.checkpoint)"
+    } else {
+        "is missing"
     };
     let help = "Mount it, or restore it from a backup. If the config lists other controllers, the \
         next start fetches the metadata from them.";
     let what = format!(
-        "{} {what}, although {} shows that this node was formatted: the metadata and this \
+        "{} {problem}, although {} shows that this node was formatted: the metadata and this \
          node's vote are lost",
         partition.display(),
         root.join(META_PROPERTIES_FILE).display()

@@ -1,6 +1,6 @@
 //! The loss that a node recorded in `kraftd-vote`, for the commands that read its directory.
 //!
-//! A start moves damaged files away. After that, only this mark shows that records are missing.
+//! A start moves damaged files away. After that, only `kraftd-vote` shows that records are missing.
 
 use std::path::{Path, PathBuf};
 
@@ -8,17 +8,18 @@ use kraftd_core::raft::Loss;
 
 use crate::storage::formats::vote_file::{self, VOTE_FILE};
 
-/// What `kraftd-vote` says about the directory.
+/// A loss of the vote or of records, from which the node has not yet recovered.
 #[derive(Debug)]
 pub struct RecordedLoss {
-    /// The log may lack records that the node acknowledged. Without this it is a state that the
-    /// node had: a lost vote changes no record, and a copy is only as old as any backup.
+    /// Whether the log may lack records that the node acknowledged. If not, the log is a state that
+    /// the node once had: a lost vote changes no record, and a copied directory is merely old, like
+    /// any backup.
     pub lacks_records: bool,
-    /// One sentence without a full stop.
+    /// The description of the loss, in one sentence without a full stop.
     pub what: String,
 }
 
-/// `kraftd-vote` exists, but its mark cannot be read.
+/// `kraftd-vote` exists but cannot be read, so a loss cannot be ruled out.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "{} is damaged or unreadable, so it is unknown whether this node lost records",
@@ -29,7 +30,7 @@ pub struct UnreadableVoteFile {
 }
 
 impl RecordedLoss {
-    /// Reads the mark in the partition's directory. `None` if there is no loss.
+    /// Reads the loss from `kraftd-vote` in the partition's directory. `None` if there is no loss.
     pub fn read(dir: &Path, has_records: bool) -> Result<Option<Self>, UnreadableVoteFile> {
         let path = dir.join(VOTE_FILE);
         let loss = match vote_file::read(dir) {
@@ -38,7 +39,8 @@ impl RecordedLoss {
             Ok(Some(_)) | Err(_) => return Err(UnreadableVoteFile { path }),
         };
 
-        // A node of a new cluster is empty, too.
+        // Each node of a new cluster starts empty, so that counts as a loss only once the log has
+        // records.
         let loss = loss.filter(|loss| *loss != Loss::Empty || has_records);
         Ok(loss.map(|loss| {
             let (lacks_records, fact) = match loss {

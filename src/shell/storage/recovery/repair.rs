@@ -1,8 +1,8 @@
 //! Sets damaged files aside, so that the node can fetch their records from the leader.
 //!
 //! The directory keeps the newest valid snapshot and the valid batches that directly follow it. The
-//! loss is durable before anything else changes, so a crash in between never makes the rest look
-//! complete.
+//! loss is recorded durably before anything else changes, so a crash during the repair never makes
+//! the remaining log look complete.
 
 use std::io::{BufWriter, Write as _};
 use std::path::{Path, PathBuf};
@@ -23,35 +23,40 @@ use crate::storage::log::segment::log_path;
 use crate::storage::reader::Item;
 use crate::storage::snapshot;
 
-/// The kept batches become one segment, whose positions must fit into 31 bits.
+/// The most bytes of batches that a repair keeps. They become one segment, whose positions must fit
+/// into 31 bits.
 const KEPT_BYTES_MAX: usize = 1 << 30;
 
 impl Plan {
-    /// Afterwards the directory has to be examined again.
+    /// Records the loss, moves the damaged files to `damaged-N`, and keeps the valid start of the
+    /// log. The plan is outdated afterwards, so the caller must examine the directory again.
     pub(super) fn repair(&self) -> Result<()> {
         let dir = &self.source.dir;
         self.make_durable()?;
-        let (epoch, end) = self.former_end();
+        let (epoch, end) = self.log_end_before_damage();
         self.record_loss(Loss::Records(epoch, end))?;
 
-        let base = self.valid_snapshot()?.unwrap_or(OffsetAndEpoch::BOOTSTRAP);
-        // A start deletes a file with this name.
-        let temporary = log_path(dir, base.offset).with_extension("repair.deleted");
-        let end = self.copy_valid_batches(base, &temporary)?;
-        let files = self.damaged_files(base);
+        let kept_snapshot = self.valid_snapshot()?.unwrap_or(OffsetAndEpoch::BOOTSTRAP);
+        // If the process crashes here, the next start deletes the copy because of its name.
+        let temporary = log_path(dir, kept_snapshot.offset).with_extension("repair.deleted");
+        let end = self.copy_valid_batches(kept_snapshot, &temporary)?;
+
+        let files = self.damaged_files(kept_snapshot);
         let number = aside::free_number(dir);
-        let kept = aside::path(dir, number);
+        let aside_dir = aside::path(dir, number);
         if !files.is_empty() {
-            aside::keep_in(&kept, &files)?;
+            aside::keep_in(&aside_dir, &files)?;
             tracing::warn!(
                 "Moved the damaged log to {}; delete it when you no longer need it. The metadata \
                  below offset {end} is intact",
-                kept.display()
+                aside_dir.display()
             );
         }
-        aside::replace_with(dir, number, &temporary, base.offset)
+        aside::replace_with(dir, number, &temporary, kept_snapshot.offset)
     }
 
+    /// Records a loss durably in `kraftd-vote`. The known voters are saved first, because the log
+    /// that names them is about to be moved away.
     pub(super) fn record_loss(&self, loss: Loss) -> Result<()> {
         voters_file::write(&self.path(VOTERS_FILE), &self.known_voters())?;
         let mut state = self.vote.state.clone();
@@ -59,36 +64,37 @@ impl Plan {
         VoteFile::create(&self.source.dir, &state).map(drop)
     }
 
-    /// The latest position at which the intact log can have ended.
-    fn former_end(&self) -> (Epoch, Offset) {
+    /// The highest epoch and end offset that the log can have had before it was damaged.
+    fn log_end_before_damage(&self) -> (Epoch, Offset) {
         let log = &self.log;
-        let has_tail = self.findings.iter().all(|it| it.check != TAIL)
+        let has_intact_tail = self.findings.iter().all(|finding| finding.check != TAIL)
             && self.restart_at.is_none()
             && self
                 .source
                 .checkpoints
                 .iter()
-                .all(|it| it.offset() <= log.end);
-        // No checksum covers offset and epoch of a batch, but a second batch confirms them.
-        match log
-            .last_epoch()
-            .filter(|_| has_tail && log.valid_in_row >= 2)
+                .all(|file| file.offset() <= log.end);
+
+        // No checksum covers the offset and epoch of a batch, but a second batch confirms them.
+        let is_end_confirmed = has_intact_tail && log.valid_in_row >= 2;
+        if let Some(epoch) = log.last_epoch()
+            && is_end_confirmed
         {
-            Some(epoch) => (epoch, log.end),
-            None => (self.vote.state.epoch, Loss::END_UNKNOWN),
+            return (epoch, log.end);
         }
+        (self.vote.state.epoch, Loss::END_UNKNOWN)
     }
 
-    fn is_reported(&self, path: &Path) -> bool {
+    fn has_repairable_finding(&self, path: &Path) -> bool {
         let mut findings = self.findings.iter();
-        findings.any(|it| it.path == path && it.is_repairable)
+        findings.any(|finding| finding.path == path && finding.is_repairable)
     }
 
     /// The newest snapshot that is intact and contradicts nothing.
     pub(super) fn valid_snapshot(&self) -> Result<Option<OffsetAndEpoch>> {
         for file in self.source.checkpoints.iter().rev() {
             if let Some(id) = file.id().filter(|id| self.snapshots.contains(id))
-                && !self.is_reported(&file.path)
+                && !self.has_repairable_finding(&file.path)
                 && snapshot::summarize(file)?.is_ok()
             {
                 return Ok(Some(id));
@@ -97,48 +103,65 @@ impl Plan {
         Ok(None)
     }
 
-    /// Copies the batches from the end of `base` up to the first damage, and returns their end. A
-    /// control batch can begin a new epoch, so it needs a later batch that confirms the epoch.
-    fn copy_valid_batches(&self, base: OffsetAndEpoch, to: &Path) -> Result<Offset> {
-        let file = File::create(to).context("create", to)?;
+    /// Copies the valid batches that follow `snapshot` to the file `target`, up to the first
+    /// damage, and returns the end offset of the copy. A control batch can begin a new epoch, which
+    /// no checksum covers, so it is copied only if a later data batch confirms the epoch.
+    fn copy_valid_batches(&self, snapshot: OffsetAndEpoch, target: &Path) -> Result<Offset> {
+        let file = File::create(target).context("create", target)?;
         let mut writer = BufWriter::new(file);
-        let (mut tip, mut end, mut bytes) = (base, base.offset, 0);
+        let mut scanned_end = snapshot;
+        let mut copied_end = snapshot.offset;
+        let mut bytes = 0;
         let mut unconfirmed: Vec<Batch> = Vec::new();
+
         for item in self.source.walk_log() {
             let (segment, Item::Batch { position, batch }) = item? else {
                 continue;
             };
-            let mut findings = self.findings.iter().filter(|it| it.is_repairable);
-            let is_next = batch.base_offset() == tip.offset
-                && (batch.epoch() == tip.epoch || batch.is_control() && batch.epoch() > tip.epoch)
-                && !findings.any(|it| it.path == segment.path && it.position == Some(position));
-            if !is_next && tip == base {
+            let mut damage = self.findings.iter().filter(|finding| finding.is_repairable);
+            let has_valid_epoch = batch.epoch() == scanned_end.epoch
+                || batch.is_control() && batch.epoch() > scanned_end.epoch;
+            let continues_copy = batch.base_offset() == scanned_end.offset
+                && has_valid_epoch
+                && !damage.any(|finding| {
+                    finding.path == segment.path && finding.position == Some(position)
+                });
+
+            // Skip everything up to the first batch after the snapshot. From there, any break ends
+            // the copy.
+            if !continues_copy && scanned_end == snapshot {
                 continue;
             }
             bytes += batch.size();
-            if !is_next || bytes > KEPT_BYTES_MAX {
+            if !continues_copy || bytes > KEPT_BYTES_MAX {
                 break;
             }
-            (tip.offset, tip.epoch) = (batch.end_offset(), batch.epoch());
+
+            scanned_end.offset = batch.end_offset();
+            scanned_end.epoch = batch.epoch();
             let is_control = batch.is_control();
             unconfirmed.push(batch);
             if !is_control {
                 for batch in unconfirmed.drain(..) {
-                    writer.write_all(batch.bytes()).context("write", to)?;
+                    writer.write_all(batch.bytes()).context("write", target)?;
                 }
-                end = tip.offset;
+                copied_end = scanned_end.offset;
             }
         }
-        writer.flush().context("write", to)?;
-        writer.get_ref().sync_all().context("sync", to)?;
-        Ok(end)
+
+        writer.flush().context("write", target)?;
+        writer.get_ref().sync_all().context("sync", target)?;
+        Ok(copied_end)
     }
 
-    /// The log with the files that describe it, and the snapshots that cannot be used.
-    pub(super) fn damaged_files(&self, base: OffsetAndEpoch) -> Vec<PathBuf> {
+    /// The files that a repair moves aside: all segments, the files that describe them, and every
+    /// snapshot except an intact `kept_snapshot`.
+    pub(super) fn damaged_files(&self, kept_snapshot: OffsetAndEpoch) -> Vec<PathBuf> {
         let source = &self.source;
         let snapshots = source.checkpoints.iter();
-        let snapshots = snapshots.filter(|it| it.id() != Some(base) || self.is_reported(&it.path));
+        let snapshots = snapshots.filter(|file| {
+            file.id() != Some(kept_snapshot) || self.has_repairable_finding(&file.path)
+        });
         let files = snapshots.chain(source.segments.iter().rev());
         let files = files.map(|file| file.path.clone());
         files

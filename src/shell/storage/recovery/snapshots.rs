@@ -10,55 +10,64 @@ use crate::storage::reader::{MetadataFile, Source};
 use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 use crate::storage::snapshot::{self, Summary};
 
-/// The advice for a first snapshot that cannot be used.
-const NOT_IN_LOG: &str = "The log does not have this file's records: restore the file from a copy. \
-    If this node has never run, move its log directory away, and run `kraftd format` again.";
+/// The advice for an unusable bootstrap snapshot whose records the log does not have.
+const BOOTSTRAP_LOST_ADVICE: &str = "The log does not have this file's records: restore the file \
+    from a copy. If this node has never run, move its log directory away, and run `kraftd format` \
+    again.";
 
-const CONTRADICTION: &str = "checkpoint-and-log";
+/// The name of the check that reports a snapshot that contradicts the log.
+const CONTRADICTION_CHECK: &str = "checkpoint-and-log";
 
-/// The usable snapshots.
+/// The snapshots of a directory, divided into usable and rejected ones.
 #[derive(Debug, Default)]
 pub(super) struct Snapshots {
-    /// Ascending, without the bootstrap snapshot. Only the last one was read, unless all were.
+    /// The usable snapshots in ascending order, without the bootstrap snapshot. Unless `read_all`
+    /// is set, only the content of the newest was checked.
     pub(super) ids: Vec<OffsetAndEpoch>,
-    /// Of the last one.
+    /// The summary of the newest usable snapshot.
     pub(super) newest: Option<Summary>,
-    /// Those that are damaged or belong to another log.
+    /// The snapshots that are damaged or belong to another log.
     pub(super) rejected: Vec<OffsetAndEpoch>,
     pub(super) findings: Vec<Finding>,
 }
 
 impl Snapshots {
-    /// Checks snapshots from the newest to the first valid one, or all of them.
+    /// Checks the snapshots from the newest down to the first valid one, or all of them if
+    /// `read_all` is set.
     pub(super) fn select(source: &Source, log: &FoundLog, read_all: bool) -> Result<Self> {
-        let mut found = Self::default();
+        let mut selected = Self::default();
         let mut rejected = Vec::new();
         for file in source.checkpoints.iter().rev() {
             let Some(id) = file.id().filter(|id| *id != OffsetAndEpoch::BOOTSTRAP) else {
                 continue;
             };
+
             // A start deletes snapshots that end before the log starts.
-            let is_old = id.offset < log.start;
-            if is_old && !read_all {
+            let is_before_log_start = id.offset < log.start;
+            if is_before_log_start && !read_all {
                 break;
             }
+
             let checked = match check_epoch(file, id, log) {
                 Some(finding) => Err(finding),
-                None if found.newest.is_some() && !read_all => Ok(None),
+                None if selected.newest.is_some() && !read_all => Ok(None),
                 None => check_content(file, id, log)?.map(Some),
             };
             match checked {
                 Err(finding) => rejected.push((id, finding)),
-                Ok(_) if is_old => {}
+                Ok(_) if is_before_log_start => {}
                 Ok(summary) => {
-                    found.ids.push(id);
-                    found.newest = found.newest.or(summary);
+                    selected.ids.push(id);
+                    selected.newest = selected.newest.or(summary);
                 }
             }
         }
-        found.ids.reverse();
-        let has_base = log.start == Offset::ZERO || !found.ids.is_empty();
-        if !has_base && rejected.iter().all(|(id, _)| id.offset < log.start) {
+        selected.ids.reverse();
+
+        // The metadata is complete only if the log starts at offset 0 or a snapshot covers its
+        // start. A rejected snapshot that would cover it gets its own finding below.
+        let has_complete_start = log.start == Offset::ZERO || !selected.ids.is_empty();
+        if !has_complete_start && rejected.iter().all(|(id, _)| id.offset < log.start) {
             let dir = &source.dir;
             let what = format!(
                 "{} has no checkpoint from offset {} on, where its log starts: the metadata before \
@@ -67,30 +76,33 @@ impl Snapshots {
                 log.start
             );
             let finding = Finding::damage("log-start", dir, what);
-            found.findings.push(finding.refuse(FaultKind::Missing));
+            selected.findings.push(finding.refuse(FaultKind::Missing));
         }
-        found.rejected = rejected.iter().map(|(id, _)| *id).collect();
-        let is_covered = |id: OffsetAndEpoch| {
-            has_base && !log.is_damaged && !log.epochs.is_empty() && id.offset <= log.end
+
+        // A rejected snapshot does not prevent the start if the log has the same records.
+        selected.rejected = rejected.iter().map(|(id, _)| *id).collect();
+        let is_covered_by_log = |id: OffsetAndEpoch| {
+            has_complete_start && !log.is_damaged && !log.epochs.is_empty() && id.offset <= log.end
         };
-        let ignored = "kraftd ignores this snapshot, because the log has the same records: check \
-            the disk, then delete the file.";
+        let ignored_advice = "kraftd ignores this snapshot, because the log has the same records: \
+            check the disk, then delete the file.";
         for (id, finding) in rejected {
-            found.findings.push(match is_covered(id) {
-                true => finding.advise(ignored),
-                // A newer release wrote it.
-                false if finding.check == "control-record" => {
-                    finding.advise(RESTORE).refuse(FaultKind::Damaged)
-                }
-                false => finding.repairable(),
-            });
+            let finding = if is_covered_by_log(id) {
+                finding.advise(ignored_advice)
+            } else if finding.check == "control-record" {
+                // A newer release wrote the snapshot, so it is not damage that a repair may drop.
+                finding.advise(RESTORE).refuse(FaultKind::Damaged)
+            } else {
+                finding.repairable()
+            };
+            selected.findings.push(finding);
         }
-        Ok(found)
+        Ok(selected)
     }
 }
 
-/// A snapshot with another epoch than the record before its end belongs to another log, unless the
-/// log restarts at it.
+/// Reports a snapshot whose epoch differs from that of the log's record before its end offset. Such
+/// a snapshot belongs to another log, unless it is ahead and the log restarts at it.
 fn check_epoch(file: &MetadataFile, id: OffsetAndEpoch, log: &FoundLog) -> Option<Finding> {
     let epoch = log.epoch_before(id.offset)?;
     (epoch != id.epoch && !is_ahead(id, log.last_epoch(), log.end)).then(|| {
@@ -100,11 +112,12 @@ fn check_epoch(file: &MetadataFile, id: OffsetAndEpoch, log: &FoundLog) -> Optio
             id.epoch,
             id.offset
         );
-        Finding::new(Severity::Wrong, CONTRADICTION, &file.path, what)
+        Finding::new(Severity::Wrong, CONTRADICTION_CHECK, &file.path, what)
     })
 }
 
-/// Reads the snapshot. Returns what is wrong with it, without advice.
+/// Reads the whole snapshot, and compares its timestamp with the log. Returns its summary, or a
+/// finding without advice.
 fn check_content(
     file: &MetadataFile,
     id: OffsetAndEpoch,
@@ -114,17 +127,19 @@ fn check_content(
         Ok(summary) => summary,
         Err(finding) => return Ok(Err(finding)),
     };
-    let around = log.around.get(&id.offset);
-    let around = around.filter(|_| !is_ahead(id, log.last_epoch(), log.end));
-    Ok(
-        match around.and_then(|around| check_name(file, id, &summary, *around)) {
-            Some(finding) => Err(finding),
-            None => Ok(summary),
-        },
-    )
+
+    // A snapshot ahead of the log was fetched from a leader, so it need not match the local log.
+    if let Some(timestamps) = log.around.get(&id.offset)
+        && !is_ahead(id, log.last_epoch(), log.end)
+        && let Some(finding) = check_name(file, id, &summary, *timestamps)
+    {
+        return Ok(Err(finding));
+    }
+    Ok(Ok(summary))
 }
 
-/// Reads the file. Returns what is wrong with its bytes, without advice.
+/// Reads a whole checkpoint file. Returns its summary, or a finding without advice if its bytes are
+/// invalid.
 fn summarize(file: &MetadataFile) -> Result<std::result::Result<Summary, Finding>> {
     match snapshot::summarize(file) {
         Ok(read) => Ok(read.map_err(|damage| {
@@ -141,69 +156,75 @@ fn summarize(file: &MetadataFile) -> Result<std::result::Result<Summary, Finding
     }
 }
 
-/// A snapshot that was copied to the name of another one covers another time. The header has the
-/// timestamp of the last batch, or, if Java wrote it at the start of a metadata transaction, of the
-/// next one.
+/// Detects a snapshot that was renamed or copied to the name of another one. The header must have
+/// the timestamp of the log's last batch before the snapshot's end. If the Java controller wrote it
+/// at the start of a metadata transaction, it has that of the next batch.
 pub(super) fn check_name(
     file: &MetadataFile,
     id: OffsetAndEpoch,
     summary: &Summary,
     around: AdjacentTimestamps,
 ) -> Option<Finding> {
-    let covers = summary.last_timestamp;
-    if covers == around.before || Some(covers) == around.after {
+    let header_timestamp = summary.last_timestamp;
+    if header_timestamp == around.before || Some(header_timestamp) == around.after {
         return None;
     }
+
     let what = format!(
         "{} is not the snapshot of offset {}: its newest record has the timestamp {} ms, but the \
          record before that offset has {} ms in the log. The file was renamed or copied.",
         file.path.display(),
         id.offset,
-        covers.0,
+        header_timestamp.0,
         around.before.0
     );
     Some(Finding::new(
         Severity::Wrong,
-        CONTRADICTION,
+        CONTRADICTION_CHECK,
         &file.path,
         what,
     ))
 }
 
-/// Checks a file that `format` left. Its records are in the log as soon as that has metadata
-/// records.
+/// Checks a bootstrap checkpoint, which `format` wrote. The first leader copies its records to the
+/// log, so the file is no longer needed once the log has metadata records.
 pub(crate) fn check_bootstrap(
     file: &MetadataFile,
     log: &FoundLog,
 ) -> Result<std::result::Result<Summary, Finding>> {
     let path = &file.path;
-    let in_log = log.newest.is_some() && !log.is_damaged;
+    let is_copied_to_log = log.newest.is_some() && !log.is_damaged;
+
     if file.bytes == 0 {
         let what = format!(
             "{} is empty: a crash interrupted the write.",
             path.display()
         );
-        let (severity, advice) = match (in_log, path.ends_with(BOOTSTRAP_FILE)) {
-            (true, true) => (
+        let (severity, advice) = if !is_copied_to_log {
+            (Severity::Wrong, BOOTSTRAP_LOST_ADVICE)
+        } else if path.ends_with(BOOTSTRAP_FILE) {
+            (
                 Severity::Note,
                 "The log has this file's records, and kraftd ignores the file.",
-            ),
-            (true, false) => (
+            )
+        } else {
+            (
                 Severity::Torn,
                 "The log has this file's records, and the next start deletes the file.",
-            ),
-            (false, _) => (Severity::Wrong, NOT_IN_LOG),
+            )
         };
         return Ok(Err(
             Finding::new(severity, "checkpoint", path, what).advise(advice)
         ));
     }
-    let advice = match in_log {
-        true => "The log has this file's records: move the file away.",
-        false => NOT_IN_LOG,
+
+    let advice = if is_copied_to_log {
+        "The log has this file's records: move the file away."
+    } else {
+        BOOTSTRAP_LOST_ADVICE
     };
-    let read = summarize(file)?;
-    Ok(read.map_err(|finding| Finding {
+    let summary = summarize(file)?;
+    Ok(summary.map_err(|finding| Finding {
         is_repairable: log.batches > 0 && finding.severity == Severity::Rot,
         ..finding.advise(advice).refuse(FaultKind::Damaged)
     }))

@@ -1,4 +1,4 @@
-//! Snapshots ahead of the log: whether a restart of the log can have left them there.
+//! Decides whether a snapshot that is ahead of the log may replace the log.
 //!
 //! A node whose log the leader cannot continue fetches the leader's snapshot, renames it to its
 //! final name and restarts its log after it (KIP-630). A crash in between leaves a complete
@@ -10,62 +10,79 @@
 use kraftd_core::raft::{Loss, QuorumState, VoterNode};
 use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, Timestamp};
 
-/// Whether a log that ends at `end` in the epoch `last` must restart at the snapshot, as in Java.
-pub(crate) fn is_ahead(id: OffsetAndEpoch, last: Option<Epoch>, end: Offset) -> bool {
-    match last {
-        None => id.offset > end,
-        Some(epoch) => id.epoch > epoch || (id.epoch == epoch && id.offset > end),
+/// Whether the snapshot `id` is ahead of the log, so that the log must restart at it. The Java
+/// controller has the same rule.
+pub(crate) fn is_ahead(id: OffsetAndEpoch, last_epoch: Option<Epoch>, log_end: Offset) -> bool {
+    match last_epoch {
+        None => id.offset > log_end,
+        Some(epoch) => id.epoch > epoch || (id.epoch == epoch && id.offset > log_end),
     }
 }
 
-/// The end of the log, and what the node knows about itself.
+/// The facts about the log and the node that can rule out that a leader sent a snapshot.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Evidence<'a> {
-    /// Exclusive.
+    /// The log end offset, which is exclusive.
     pub(crate) end: Offset,
+    /// The epoch of the last batch in the log.
     pub(crate) epoch: Option<Epoch>,
-    /// Epoch and timestamp of the last batch with metadata records.
+    /// The epoch and timestamp of the last batch with metadata records.
     pub(crate) newest: Option<(Epoch, Timestamp)>,
     pub(crate) node_id: Option<NodeId>,
     pub(crate) quorum_state: Option<&'a QuorumState>,
-    /// The newest voter set of the log, else of the snapshot.
+    /// The newest voter set in the log, or else the one in the snapshot.
     pub(crate) voters: Option<&'a [VoterNode]>,
 }
 
 impl Evidence<'_> {
     fn is_only_voter(&self) -> bool {
-        let Some(own) = self.node_id else {
+        let Some(local_id) = self.node_id else {
             return false;
         };
         match (self.voters, self.quorum_state) {
-            // The voter set is outdated if the node follows another one, or has lost records.
-            (_, Some(state)) if state.leader.is_some_and(|leader| leader != own) => false,
+            // The voter set is outdated if this node follows another node, or has lost records.
+            (_, Some(state)) if state.leader.is_some_and(|leader| leader != local_id) => false,
             (_, Some(state)) if lacks_records(state) => false,
-            (Some([voter]), _) => voter.key.id == own,
-            (None, Some(state)) => state.voters == [own],
+            (Some([voter]), _) => voter.key.id == local_id,
+            (None, Some(state)) => state.voters == [local_id],
             _ => false,
         }
     }
 
-    /// Why no restart can have left the snapshot `id` beside the log; `None` when one can have, or
-    /// when the snapshot is not ahead. `covers` is the timestamp of its newest record.
-    pub(crate) fn contradiction(&self, id: OffsetAndEpoch, covers: Timestamp) -> Option<String> {
+    /// The reason why the snapshot `id` cannot come from an interrupted restart of the log. `None`
+    /// if it can, or if the log contains the snapshot's end. `snapshot_timestamp` is the timestamp
+    /// of the snapshot's newest record.
+    pub(crate) fn contradiction(
+        &self,
+        id: OffsetAndEpoch,
+        snapshot_timestamp: Timestamp,
+    ) -> Option<String> {
         if !is_ahead(id, self.epoch, self.end) {
-            let epoch = self.epoch.filter(|_| id.offset > self.end)?;
-            return Some(format!("the log already has epoch {epoch} there"));
+            // The snapshot reaches beyond the end of a log that already has a newer epoch.
+            if let Some(epoch) = self.epoch
+                && id.offset > self.end
+            {
+                return Some(format!("the log already has epoch {epoch} there"));
+            }
+            return None;
         }
+
+        // A node enters the epoch of a leader before it fetches from that leader.
         if let Some(state) = self.quorum_state.filter(|state| state.epoch < id.epoch) {
             return Some(format!("this node knows no epoch above {}", state.epoch));
         }
         if self.is_only_voter() {
             return Some("this node is the only voter, so no leader can have sent it".to_owned());
         }
-        let (_, newest) = self.newest.filter(|(epoch, _)| *epoch == id.epoch)?;
-        (covers < newest).then(|| {
+
+        // The snapshot continues the log's last epoch, so its records cannot be older than the
+        // log's.
+        let (_, log_timestamp) = self.newest.filter(|(epoch, _)| *epoch == id.epoch)?;
+        (snapshot_timestamp < log_timestamp).then(|| {
             format!(
                 "its newest record has the timestamp {} ms, but the log has records of that epoch \
                  with {} ms",
-                covers.0, newest.0
+                snapshot_timestamp.0, log_timestamp.0
             )
         })
     }

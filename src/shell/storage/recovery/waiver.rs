@@ -8,20 +8,22 @@ use kraftd_core::types::format::count;
 use super::finding::{Finding, Severity};
 use super::{Plan, RepairOptions};
 
-/// A bad disk can damage thousands of batches, and a refusal is a single log line.
-const NAMED_MAX: usize = 20;
+/// The most findings that a message names. A bad disk can damage thousands of batches, and a
+/// refusal is a single log line.
+const NAMED_FINDINGS_MAX: usize = 20;
 
-const LOSS: &str = "the damaged records and all later ones are lost, unless an intact snapshot \
-    contains them";
+const LOSS_WARNING: &str = "the damaged records and all later ones are lost, unless an intact \
+    snapshot contains them";
 
 impl Plan {
-    /// The refusal for `first`, whose advice offers the option.
+    /// The message with which a start refuses the directory, if the advice of the finding `first`
+    /// offers `--accept-lost-log`.
     pub(super) fn refusal_with_option(&self, first: &Finding, options: RepairOptions) -> String {
         let mut sentences = self.describe_damage();
         sentences.push(first.advice.clone());
-        sentences.push(format!("With that option, {LOSS}."));
+        sentences.push(format!("With that option, {LOSS_WARNING}."));
 
-        // The same option also applies to the recovery that follows the repair.
+        // `--accept-lost-log` also applies to the recovery that follows the repair.
         if options.has_peers {
             sentences.push(
                 "The node then also stops waiting for configured controllers that do not respond, \
@@ -32,13 +34,15 @@ impl Plan {
         sentences.join(" ")
     }
 
-    /// The repair sets files aside, so no later look at the directory finds these again.
+    /// The warnings that a start logs before a repair. The repair moves the damaged files away, so
+    /// no later check finds this damage again.
     pub(super) fn warnings_before_repair(&self, options: RepairOptions) -> Vec<String> {
         let mut warnings = self.describe_damage();
 
-        // Other voters would replace the records, so only the option allows this repair.
+        // Without other voters to replace the records, only `--accept-lost-log` can have allowed
+        // this repair.
         if !self.has_peers(options) {
-            warnings.push(format!("As requested, this node continues: {LOSS}"));
+            warnings.push(format!("As requested, this node continues: {LOSS_WARNING}"));
         }
         warnings
     }
@@ -47,14 +51,14 @@ impl Plan {
     /// snapshot alone is no reason to refuse, but it increases the loss, so it counts too.
     fn describe_damage(&self) -> Vec<String> {
         let is_serious =
-            |found: &&Finding| found.refusal.is_some() || found.severity > Severity::Torn;
+            |finding: &&Finding| finding.refusal.is_some() || finding.severity > Severity::Torn;
         let mut serious = Vec::from_iter(self.findings.iter().filter(is_serious));
-        serious.sort_by_key(|found| found.refusal.is_none());
+        serious.sort_by_key(|finding| finding.refusal.is_none());
 
-        let named = serious.iter().take(NAMED_MAX);
-        let mut sentences = Vec::from_iter(named.map(|found| found.what.clone()));
-        if serious.len() > NAMED_MAX {
-            let rest = count(serious.len() - NAMED_MAX, "more problem");
+        let named = serious.iter().take(NAMED_FINDINGS_MAX);
+        let mut sentences = Vec::from_iter(named.map(|finding| finding.what.clone()));
+        if serious.len() > NAMED_FINDINGS_MAX {
+            let rest = count(serious.len() - NAMED_FINDINGS_MAX, "more problem");
             sentences.push(format!("The directory has {rest}."));
         }
         sentences
