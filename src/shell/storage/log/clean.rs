@@ -1,11 +1,11 @@
 //! Removes the start of the log that a snapshot covers, or the whole log (KIP-630).
 //!
-//! Like Java, this renames files to `*.deleted` first and deletes them later: a reader may be
-//! copying the directory. A start deletes what is left.
+//! Like the Java controller, this first renames files to `*.deleted` ("retires" them) and deletes
+//! them later, because a reader may be copying the directory. A start deletes what is left.
 //!
-//! Order: the epochs, then segments from the first to the last, each name durable before the next,
-//! then older snapshots. A crash at any point leaves a log without gaps that starts at or below the
-//! end of a snapshot that is kept.
+//! Moving the log start changes `leader-epoch-checkpoint` first. It then retires segments from the
+//! first to the last, each durably before the next, and at last older snapshots. So a crash at any
+//! point leaves a log without gaps that starts at or below the end of a snapshot that is kept.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,11 +20,12 @@ use crate::storage::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
 use crate::storage::fs;
 use crate::storage::listing::{checkpoint_id, checkpoint_name, names, numbered};
 
-/// Renamed files.
+/// Files that were renamed to `*.deleted`, and that the caller must delete later.
 #[derive(Debug, Default)]
 pub(crate) struct Retired {
+    /// The total size of the segments that moving the log start removed.
     pub(crate) log_bytes: u64,
-    /// Segments with their indexes and producer snapshots.
+    /// The renamed segments, with their indexes and producer snapshots.
     pub(crate) segment_files: Vec<PathBuf>,
     pub(crate) snapshot_files: Vec<PathBuf>,
 }
@@ -37,56 +38,70 @@ impl Log {
         if start_epochs_at(&mut self.epochs, to.offset) {
             epoch_checkpoint::write(&self.dir.join(EPOCH_CHECKPOINT_FILE), &self.epochs)?;
         }
-        let (old, start) = self.reader.change(|segments| {
-            let later = segments.partition_point(|segment| segment.base <= to.offset);
-            let old: Vec<_> = segments.drain(..later.saturating_sub(1)).collect();
-            Ok((old, segments[0].base))
+
+        let (old_segments, start) = self.reader.change(|segments| {
+            // The last segment that starts at or below the offset contains it, so it stays.
+            let started_before = segments.partition_point(|segment| segment.base <= to.offset);
+            let old_segments: Vec<_> = segments.drain(..started_before.saturating_sub(1)).collect();
+            Ok((old_segments, segments[0].base))
         })?;
-        for segment in &old {
+        for segment in &old_segments {
             retired.log_bytes += segment.bytes();
             self.retire_segment(segment, &mut retired)?;
         }
-        self.retire_others(to, |closed| closed < start, &mut retired)?;
+        self.retire_obsolete_snapshots(to, |offset| offset < start, &mut retired)?;
         Ok(retired)
     }
 
     /// Retires the whole log and restarts it, empty, at the end of the snapshot `at`. Also retires
-    /// older snapshots. The next start recognizes and repeats a restart that a crash interrupted:
-    /// it finds a start of the old log, and perhaps the new segment as the last one.
+    /// older snapshots. If a crash interrupts this, the next start repeats it: it finds the first
+    /// part of the old log, perhaps followed by the new, empty segment.
     pub(crate) fn restart(&mut self, at: OffsetAndEpoch) -> Result<Retired> {
         let mut retired = Retired::default();
         self.forget_after(at.offset)?;
-        let later = self.reader.change(|segments| {
+
+        // Segments that start after the snapshot go first, so that the new segment is the last one.
+        let later_segments = self.reader.change(|segments| {
             let kept = segments.partition_point(|segment| segment.base <= at.offset);
             Ok(segments.split_off(kept))
         })?;
-        for segment in later.iter().rev() {
+        for segment in later_segments.iter().rev() {
             self.retire_segment(segment, &mut retired)?;
         }
+
         self.index = Index::new(at.offset);
         let segment = Arc::new(Segment::open(&self.dir, at.offset, 0, &[])?);
         atomic::sync_dir(&self.dir)?;
-        let old = self.reader.change(|segments| {
+        let old_segments = self.reader.change(|segments| {
             let new = vec![Arc::clone(&segment)];
             Ok(std::mem::replace(segments, new))
         })?;
-        // The last old segment can have the same name. A gap before a segment is only recognized as
-        // a restart if that segment is empty, so this comes first.
+
+        // The last old segment can have the same name as the new one. A start recognizes a gap as
+        // an interrupted restart only if the segment after it is empty, so empty it before any gap
+        // exists.
         cut(&segment.file, 0).context("truncate", &segment.path)?;
-        for old in old.iter().rev().filter(|old| old.base != at.offset) {
-            self.retire_segment(old, &mut retired)?;
+        for old_segment in old_segments
+            .iter()
+            .rev()
+            .filter(|old| old.base != at.offset)
+        {
+            self.retire_segment(old_segment, &mut retired)?;
         }
-        self.files = Some(IndexFiles::create(&segment.path, &self.index)?);
+
+        self.index_files = Some(IndexFiles::create(&segment.path, &self.index)?);
         self.active = segment;
         self.end = at.offset;
-        self.dirty = false;
+        self.needs_sync = false;
         self.epochs = vec![(at.epoch, at.offset)];
+
         epoch_checkpoint::write(&self.dir.join(EPOCH_CHECKPOINT_FILE), &self.epochs)?;
-        self.retire_others(at, |_| true, &mut retired)?;
+        self.retire_obsolete_snapshots(at, |_| true, &mut retired)?;
         Ok(retired)
     }
 
-    /// Retires one snapshot. The directory needs no sync: the snapshot may return after a crash.
+    /// Retires one snapshot. The directory needs no fsync: it does no harm if the snapshot is back
+    /// after a crash.
     pub(crate) fn retire_snapshot(&self, id: OffsetAndEpoch) -> Result<Retired> {
         let mut retired = Retired::default();
         let path = self.dir.join(checkpoint_name(id));
@@ -96,7 +111,8 @@ impl Log {
 
     fn retire_segment(&self, segment: &Segment, retired: &mut Retired) -> Result<()> {
         retire(&segment.path, &mut retired.segment_files)?;
-        // A gap in the log would look like a lost segment.
+        // The rename must be durable before the next one: a gap in the log would look like a lost
+        // segment.
         atomic::sync_dir(&self.dir)?;
         for extension in ["index", "timeindex"] {
             let path = segment.path.with_extension(extension);
@@ -105,18 +121,19 @@ impl Log {
         Ok(())
     }
 
-    /// Retires snapshots older than `oldest`, and producer snapshots with these offsets.
-    fn retire_others(
+    /// Retires the snapshots older than `oldest_kept`, and the producer snapshots whose offsets
+    /// `is_obsolete` selects.
+    fn retire_obsolete_snapshots(
         &self,
-        oldest: OffsetAndEpoch,
-        is_old: impl Fn(Offset) -> bool,
+        oldest_kept: OffsetAndEpoch,
+        is_obsolete: impl Fn(Offset) -> bool,
         retired: &mut Retired,
     ) -> Result<()> {
         for name in names(&self.dir)? {
             let path = self.dir.join(&name);
-            if numbered(&name, "snapshot").is_some_and(&is_old) {
+            if numbered(&name, "snapshot").is_some_and(&is_obsolete) {
                 retire(&path, &mut retired.segment_files)?;
-            } else if checkpoint_id(&name).is_some_and(|id| id < oldest) {
+            } else if checkpoint_id(&name).is_some_and(|id| id < oldest_kept) {
                 retire(&path, &mut retired.snapshot_files)?;
             }
         }
@@ -124,28 +141,30 @@ impl Log {
     }
 }
 
-/// Changes the epochs to those of a log that starts at `start`. False if nothing changes.
+/// Drops the epochs that end before the new log start offset `start`, and lets the first remaining
+/// one begin there. Returns whether anything changed.
 fn start_epochs_at(epochs: &mut Vec<(Epoch, Offset)>, start: Offset) -> bool {
-    let later = epochs.partition_point(|(_, first)| *first <= start);
-    let Some(at) = later.checked_sub(1) else {
+    let started_before = epochs.partition_point(|(_, epoch_start)| *epoch_start <= start);
+    let Some(first_kept) = started_before.checked_sub(1) else {
         return false;
     };
-    let changes = at > 0 || epochs[at].1 != start;
-    epochs[at].1 = start;
-    epochs.drain(..at);
-    changes
+
+    let has_changed = first_kept > 0 || epochs[first_kept].1 != start;
+    epochs[first_kept].1 = start;
+    epochs.drain(..first_kept);
+    has_changed
 }
 
-/// Renames the file if it exists.
+/// Renames the file to `*.deleted` if it exists, and adds the new path to `retired`.
 fn retire(path: &Path, retired: &mut Vec<PathBuf>) -> Result<()> {
     let mut name = path.as_os_str().to_owned();
     name.push(".deleted");
-    let new = PathBuf::from(name);
-    match fs::rename(path, &new) {
+    let new_path = PathBuf::from(name);
+    match fs::rename(path, &new_path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-        other => {
-            other.context("rename", path)?;
-            retired.push(new);
+        result => {
+            result.context("rename", path)?;
+            retired.push(new_path);
         }
     }
     Ok(())

@@ -1,4 +1,5 @@
-//! The offset and time index of a segment, in memory for reads and in files for Java.
+//! The offset index and the time index of a segment. Reads use them in memory; the files are for
+//! the Java controller and for tools.
 //!
 //! `.index` has 8-byte entries (offset relative to the segment's base u32, position u32), one per
 //! 4096 bytes of log; the offset is the last one of the batch at that position. `.timeindex` has
@@ -14,27 +15,29 @@ use kraftd_core::types::Offset;
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::{self, File};
 
-/// There is an entry after more than this many bytes of log.
+/// The index gets an entry after more than this many bytes of log, like Kafka's default
+/// `index.interval.bytes`.
 const INTERVAL_BYTES: u64 = 4096;
 
 /// One entry of the offset index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
-    /// The last offset of the batch, minus the segment's base.
+    /// The last offset of the batch, minus the segment's base offset.
     pub(crate) relative: u32,
     pub(crate) position: u32,
 }
 
-/// Both indexes of a segment.
+/// The offset index and the time index of one segment.
 #[derive(Clone, Debug)]
 pub(crate) struct Index {
     base: Offset,
     entries: Vec<Entry>,
+    /// The entries of the time index: a timestamp and a relative offset.
     times: Vec<(i64, u32)>,
     bytes_since_entry: u64,
-    /// Timestamp of the first batch, which starts the segment's age.
+    /// The timestamp of the first batch, from which the segment's age is counted.
     first_timestamp: Option<i64>,
-    /// The highest timestamp with the last offset of its batch.
+    /// The highest timestamp in the segment, with the relative last offset of its batch.
     max_timestamp: Option<(i64, u32)>,
 }
 
@@ -58,62 +61,75 @@ impl Index {
         self.first_timestamp
     }
 
-    /// Whether `offset` is too far from the base for an entry.
+    /// Whether `offset` is too far from the base offset to fit into an index entry.
     pub(crate) const fn is_beyond(&self, offset: Offset) -> bool {
         offset.0.saturating_sub(self.base.0) > i32::MAX as i64
     }
 
-    /// Adds a batch that was appended at `position`. Returns the offset entry if that added one.
+    /// Indexes a batch that was appended at `position`. Returns the new entry of the offset index,
+    /// if one was due.
     pub(crate) fn push(&mut self, header: &BatchHeader, position: u64) -> Option<Entry> {
         let relative = u32::try_from(header.last_offset().0.saturating_sub(self.base.0)).ok();
         let position = u32::try_from(position).ok();
         let timestamp = header.max_timestamp.0;
+
         self.first_timestamp.get_or_insert(timestamp);
         if let Some(relative) = relative
             && self.max_timestamp.is_none_or(|(max, _)| timestamp > max)
         {
             self.max_timestamp = Some((timestamp, relative));
         }
-        let mut made = None;
+
+        let mut new_entry = None;
         if self.bytes_since_entry > INTERVAL_BYTES
             && let (Some(relative), Some(position)) = (relative, position)
         {
             let entry = Entry { relative, position };
             self.entries.push(entry);
-            self.push_time();
+            self.push_time_entry();
             self.bytes_since_entry = 0;
-            made = Some(entry);
+            new_entry = Some(entry);
         }
         self.bytes_since_entry += header.size() as u64;
-        made
+        new_entry
     }
 
-    /// The bytes of both files from these entries on.
-    fn encode(&self, from: (usize, usize)) -> (Vec<u8>, Vec<u8>) {
-        let offsets = self.entries.iter().skip(from.0);
-        let times = self.times.iter().skip(from.1);
-        (
-            offsets
-                .flat_map(|it| [it.relative.to_be_bytes(), it.position.to_be_bytes()])
-                .flatten()
-                .collect(),
-            times
-                .flat_map(|(time, at)| [&time.to_be_bytes()[..], &at.to_be_bytes()].concat())
-                .collect(),
-        )
+    /// Encodes the entries after the first `skipped` ones, and returns the bytes for `.index` and
+    /// for `.timeindex`.
+    fn encode(&self, skipped: EntryCounts) -> (Vec<u8>, Vec<u8>) {
+        let offsets = self.entries.iter().skip(skipped.offsets);
+        let offset_bytes = offsets
+            .flat_map(|entry| [entry.relative.to_be_bytes(), entry.position.to_be_bytes()])
+            .flatten()
+            .collect();
+
+        let times = self.times.iter().skip(skipped.times);
+        let time_bytes = times
+            .flat_map(|(time, offset)| [&time.to_be_bytes()[..], &offset.to_be_bytes()].concat())
+            .collect();
+        (offset_bytes, time_bytes)
     }
 
-    /// Adds the newest time entry.
-    fn push_time(&mut self) {
+    /// Adds the highest timestamp to the time index, unless that would break its ascending order.
+    fn push_time_entry(&mut self) {
         if let Some((timestamp, relative)) = self.max_timestamp
             && self
                 .times
                 .last()
-                .is_none_or(|(last, at)| timestamp > *last && relative > *at)
+                .is_none_or(|(last_timestamp, last_offset)| {
+                    timestamp > *last_timestamp && relative > *last_offset
+                })
         {
             self.times.push((timestamp, relative));
         }
     }
+}
+
+/// A number of entries for each of the two index files.
+#[derive(Clone, Copy, Debug, Default)]
+struct EntryCounts {
+    offsets: usize,
+    times: usize,
 }
 
 /// The index files of the active segment.
@@ -121,57 +137,60 @@ impl Index {
 pub(crate) struct IndexFiles {
     offsets: File,
     times: File,
-    /// Entries in each file.
-    written: (usize, usize),
+    /// How many entries each file already has.
+    written: EntryCounts,
 }
 
 impl IndexFiles {
     /// Replaces the content of both files with `index`.
     pub(crate) fn create(log: &Path, index: &Index) -> Result<Self> {
-        let [offsets, times] = paths(log);
+        let [offsets, times] = index_paths(log);
         let mut files = Self {
             offsets: File::create(&offsets).context("create", &offsets)?,
             times: File::create(&times).context("create", &times)?,
-            written: (0, 0),
+            written: EntryCounts::default(),
         };
         files.append(log, index)?;
         Ok(files)
     }
 
-    /// Writes the entries that the files lack, without a sync: they can be rebuilt.
+    /// Appends the entries that the files lack. They need no fsync, because a start rebuilds them.
     pub(crate) fn append(&mut self, log: &Path, index: &Index) -> Result<()> {
-        let [offsets, times] = paths(log);
+        let [offsets, times] = index_paths(log);
         let (offset_bytes, time_bytes) = index.encode(self.written);
         self.offsets
             .write_all(&offset_bytes)
             .context("write", &offsets)?;
         self.times.write_all(&time_bytes).context("write", &times)?;
-        self.written = (index.entries.len(), index.times.len());
+        self.written = EntryCounts {
+            offsets: index.entries.len(),
+            times: index.times.len(),
+        };
         Ok(())
     }
 
-    /// Writes the last entry of a closed segment, and syncs both files.
+    /// Writes the final time index entry of a closed segment, and fsyncs both files.
     pub(crate) fn close(mut self, log: &Path, index: &mut Index) -> Result<()> {
-        index.push_time();
+        index.push_time_entry();
         self.append(log, index)?;
-        let [offsets, times] = paths(log);
+        let [offsets, times] = index_paths(log);
         self.offsets.sync_data().context("sync", &offsets)?;
         self.times.sync_data().context("sync", &times)
     }
 }
 
-fn paths(log: &Path) -> [PathBuf; 2] {
+fn index_paths(log: &Path) -> [PathBuf; 2] {
     ["index", "timeindex"].map(|extension| log.with_extension(extension))
 }
 
 /// Rewrites the index files of a closed segment if they differ from `index`.
 pub(crate) fn repair(log: &Path, index: &mut Index) -> Result<()> {
-    index.push_time();
-    let (offsets, times) = index.encode((0, 0));
-    for (path, bytes) in paths(log).iter().zip([offsets, times]) {
-        // The size is compared first, because the file can have any size.
-        let has_size = fs::metadata(path).is_ok_and(|found| found.bytes == bytes.len() as u64);
-        if !has_size || fs::read(path).ok().as_ref() != Some(&bytes) {
+    index.push_time_entry();
+    let (offsets, times) = index.encode(EntryCounts::default());
+    for (path, bytes) in index_paths(log).iter().zip([offsets, times]) {
+        // Compare the size first, so that a huge file is not read into memory.
+        let has_same_size = fs::metadata(path).is_ok_and(|file| file.bytes == bytes.len() as u64);
+        if !has_same_size || fs::read(path).ok().as_ref() != Some(&bytes) {
             fs::write(path, &bytes).context("write", path)?;
         }
     }
@@ -192,8 +211,8 @@ mod tests {
         let mut position = 0;
         for n in 0..100 {
             let batch = batch_at(1000 + n, 1, 500, 5000 + n);
-            let made = index.push(batch.header(), position);
-            assert_eq!(made.is_some(), n > 0 && n % 8 == 0, "{n}");
+            let new_entry = index.push(batch.header(), position);
+            assert_eq!(new_entry.is_some(), n > 0 && n % 8 == 0, "{n}");
             position += batch.size() as u64;
             if let (Some(open), Some(log)) = (&mut open, files) {
                 open.append(log, &index).unwrap();

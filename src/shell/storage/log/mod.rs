@@ -1,8 +1,10 @@
-//! The log as the disk thread writes it: append, roll, truncate.
+//! The metadata log as the disk thread writes it: append, fsync, roll and truncate.
 //!
-//! Invariants: each segment starts where the one before ends, and all but the last are synced;
-//! `end` is the offset after the last written batch; bytes after the published length of the last
-//! segment belong to a failed write, after which the process stops.
+//! Invariants:
+//! * Each segment starts where the previous one ends, and all but the last are fsynced.
+//! * `end` is the offset after the last written batch.
+//! * Bytes after the length that the last segment shows to readers belong to a failed write, after
+//!   which the process stops.
 
 pub(crate) mod clean;
 pub(super) mod index;
@@ -25,16 +27,17 @@ use super::fs::{self, atomic};
 use super::listing::{names, numbered};
 use super::reader::scan::{BatchScan, Next};
 
-/// The limits of a segment.
+/// The size and age at which the log rolls to a new segment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
-    /// A batch that would exceed this size starts a new segment.
+    /// A batch that would take the segment beyond this size starts a new segment.
     pub(crate) segment_bytes: u64,
-    /// So does a batch that is this much newer than the first one, in milliseconds.
+    /// A batch that is this many milliseconds newer than the segment's first batch starts a new
+    /// segment.
     pub(crate) segment_ms: i64,
 }
 
-/// A segment that recovery read.
+/// A segment as the recovery at a start has read it, with its size and its rebuilt index.
 #[derive(Debug)]
 pub(crate) struct ScannedSegment {
     pub(crate) base: Offset,
@@ -42,25 +45,30 @@ pub(crate) struct ScannedSegment {
     pub(crate) index: Index,
 }
 
-/// The log.
+/// The open metadata log. Only the disk thread changes it; other threads read through a
+/// [`LogReader`].
 #[derive(Debug)]
 pub(crate) struct Log {
     dir: PathBuf,
     limits: Limits,
     reader: LogReader,
+    /// The last segment, to which batches are appended.
     active: Arc<Segment>,
-    /// `None` only after a fault.
-    files: Option<IndexFiles>,
+    /// The index files of the active segment. `None` once that segment was closed and no new one
+    /// was opened.
+    index_files: Option<IndexFiles>,
+    /// The in-memory index of the active segment.
     index: Index,
     end: Offset,
-    /// Each epoch with its first offset.
+    /// Each leader epoch in the log, with its start offset.
     epochs: Vec<(Epoch, Offset)>,
-    dirty: bool,
+    /// Whether the active segment has writes that are not fsynced yet.
+    needs_sync: bool,
 }
 
 impl Log {
-    /// Opens the scanned segments, which must be durable, or creates one at `start`. Repairs the
-    /// index files.
+    /// Opens the scanned segments, which must be durable, or creates a segment at `start` if there
+    /// are none. Rewrites index files that do not match their segment.
     pub(crate) fn open(
         dir: &Path,
         limits: Limits,
@@ -74,6 +82,7 @@ impl Log {
             bytes: 0,
             index: Index::new(start),
         });
+
         let mut segments = Vec::with_capacity(scanned.len() + 1);
         for mut closed in scanned {
             index::repair(&log_path(dir, closed.base), &mut closed.index)?;
@@ -81,9 +90,11 @@ impl Log {
             let segment = Segment::open(dir, closed.base, closed.bytes, entries)?;
             segments.push(Arc::new(segment));
         }
+
         let active = Segment::open(dir, last.base, last.bytes, last.index.entries())?;
-        let files = IndexFiles::create(&active.path, &last.index)?;
+        let index_files = IndexFiles::create(&active.path, &last.index)?;
         atomic::sync_dir(dir)?;
+
         let active = Arc::new(active);
         segments.push(Arc::clone(&active));
         Ok(Self {
@@ -91,11 +102,11 @@ impl Log {
             limits,
             reader: LogReader::new(segments),
             active,
-            files: Some(files),
+            index_files: Some(index_files),
             index: last.index,
             end,
             epochs,
-            dirty: false,
+            needs_sync: false,
         })
     }
 
@@ -108,7 +119,7 @@ impl Log {
         self.end
     }
 
-    /// The free space of the disk, if the file system reports it.
+    /// The free space on the log's disk, if the file system reports it.
     pub(crate) fn free_bytes(&self) -> Option<u64> {
         self.active.file.space().map(|disk| disk.free)
     }
@@ -121,133 +132,154 @@ impl Log {
         self.epochs.last().map(|(epoch, _)| *epoch)
     }
 
-    /// Appends complete batches. They are durable after [`Self::sync`].
+    /// Appends complete batches, and rolls the segment where needed. They are durable only after
+    /// [`Self::sync`].
     pub(crate) fn append(&mut self, mut batches: Bytes) -> Result<()> {
         self.check_still_ours()?;
-        let whole = batches.clone();
-        let mut run = 0..0;
+
+        // Batches for the same segment are written with one call. `unwritten` is the byte range of
+        // those that are checked but not written yet.
+        let all_batches = batches.clone();
+        let mut unwritten = 0..0;
         while !batches.is_empty() {
             let batch = match Batch::take_from(&mut batches) {
                 Ok(Some(batch)) => batch,
-                Ok(None) => return Err(self.misfit("the bytes end inside a batch")),
-                Err(fault) => return Err(self.misfit(&fault.to_string())),
+                Ok(None) => return Err(self.inconsistent_write("the bytes end inside a batch")),
+                Err(fault) => return Err(self.inconsistent_write(&fault.to_string())),
             };
             let header = *batch.header();
-            self.check(&header)?;
-            if self.is_full(&header, run.len() as u64) {
-                self.write(&whole.slice(run.clone()))?;
-                run.start = run.end;
+            self.check_continues_log(&header)?;
+
+            if self.must_roll(&header, unwritten.len() as u64) {
+                self.write(&all_batches.slice(unwritten.clone()))?;
+                unwritten.start = unwritten.end;
                 self.roll()?;
             }
-            run.end += header.size();
+
+            unwritten.end += header.size();
             self.end = header.end_offset();
             if self.last_epoch() < Some(header.epoch) {
-                // After a truncation an epoch can have no record left.
+                // A truncation can leave an epoch without records, which the new one replaces.
                 self.epochs.retain(|(_, start)| *start < header.base_offset);
                 self.epochs.push((header.epoch, header.base_offset));
             }
         }
-        self.write(&whole.slice(run))
+        self.write(&all_batches.slice(unwritten))
     }
 
-    /// Call this before any change in the directory; [`Self::append`] does.
+    /// Checks that nobody has removed, replaced or written the active segment. Call this before any
+    /// change in the directory; [`Self::append`] does so itself.
     pub(crate) fn check_still_ours(&self) -> Result<()> {
-        check_still_ours(&self.active, self.active.bytes())
+        check_segment_untouched(&self.active, self.active.bytes())
     }
 
-    /// A batch at the wrong offset would damage the log permanently, so check it again.
-    fn check(&self, header: &BatchHeader) -> Result<()> {
+    /// Checks that a batch starts at the log end offset and has no older epoch. The core has
+    /// checked that too, but such a batch would damage the log permanently.
+    fn check_continues_log(&self, header: &BatchHeader) -> Result<()> {
         if header.base_offset != self.end {
-            return Err(self.misfit(&format!(
+            return Err(self.inconsistent_write(&format!(
                 "the batch starts at offset {}",
                 header.base_offset
             )));
         }
         match self.last_epoch() {
             Some(epoch) if header.epoch < epoch => {
-                Err(self.misfit(&format!("epoch {} follows epoch {epoch}", header.epoch)))
+                Err(self
+                    .inconsistent_write(&format!("epoch {} follows epoch {epoch}", header.epoch)))
             }
             _ => Ok(()),
         }
     }
 
-    fn is_full(&self, header: &BatchHeader, pending: u64) -> bool {
-        let bytes = self.active.bytes() + pending;
+    /// Whether the batch must go to a new segment, because of the active segment's size, age or
+    /// range of offsets.
+    fn must_roll(&self, header: &BatchHeader, unwritten_bytes: u64) -> bool {
+        let bytes = self.active.bytes() + unwritten_bytes;
+        // An empty segment takes a batch of any size.
         if bytes == 0 {
             return false;
         }
-        let age = self
+
+        let age_ms = self
             .index
             .first_timestamp()
             .map_or(0, |first| header.max_timestamp.0.saturating_sub(first));
         bytes + header.size() as u64 > self.limits.segment_bytes
-            || age > self.limits.segment_ms
+            || age_ms > self.limits.segment_ms
             || self.index.is_beyond(header.last_offset())
     }
 
-    /// Writes checked batches to the active segment.
+    /// Writes checked batches to the active segment, shows them to readers and indexes them.
     fn write(&mut self, batches: &Bytes) -> Result<()> {
         if batches.is_empty() {
             return Ok(());
         }
+
         let segment = Arc::clone(&self.active);
         let start = segment.bytes();
-        self.dirty = true;
+        self.needs_sync = true;
         segment
             .file
             .write_all_at(batches, start)
             .context("write", &segment.path)?;
-        let mut at = 0;
-        while let Some(Ok(header)) = batches.get(at..).map(BatchHeader::parse) {
-            let entry = self.index.push(&header, start + at as u64);
-            at += header.size();
-            segment.publish(start + at as u64, entry);
+
+        // Readers may see a batch only after all of its bytes are written.
+        let mut indexed_bytes = 0;
+        while let Some(Ok(header)) = batches.get(indexed_bytes..).map(BatchHeader::parse) {
+            let entry = self.index.push(&header, start + indexed_bytes as u64);
+            indexed_bytes += header.size();
+            segment.publish(start + indexed_bytes as u64, entry);
         }
-        if let Some(files) = &mut self.files {
-            files.append(&segment.path, &self.index)?;
+        if let Some(index_files) = &mut self.index_files {
+            index_files.append(&segment.path, &self.index)?;
         }
         Ok(())
     }
 
-    /// Makes all writes durable.
+    /// Fsyncs the active segment, if it has new writes. All earlier segments are already durable.
     #[track_caller]
     pub(crate) fn sync(&mut self) -> Result<()> {
-        if self.dirty {
+        if self.needs_sync {
             self.active
                 .file
                 .sync_data()
                 .context("sync", &self.active.path)?;
-            self.dirty = false;
+            self.needs_sync = false;
         }
         Ok(())
     }
 
-    /// Closes the active segment and starts one at the end of the log.
+    /// Closes the active segment and starts a new one at the log end offset.
     fn roll(&mut self) -> Result<()> {
-        self.finish()?;
+        // The old segment is fsynced before the new one exists, so a crash can tear only the last
+        // segment.
+        self.close_active_segment()?;
+
         let base = self.end;
         self.index = Index::new(base);
         let segment = Arc::new(Segment::open(&self.dir, base, 0, &[])?);
         cut(&segment.file, 0).context("truncate", &segment.path)?;
-        self.files = Some(IndexFiles::create(&segment.path, &self.index)?);
+        self.index_files = Some(IndexFiles::create(&segment.path, &self.index)?);
         atomic::sync_dir(&self.dir)?;
+
         self.active = Arc::clone(&segment);
         self.reader.push(segment);
         Ok(())
     }
 
-    /// Syncs the active segment and writes the files beside a closed one.
-    fn finish(&mut self) -> Result<()> {
+    /// Fsyncs the active segment, completes its index files, and marks its end with a producer
+    /// snapshot.
+    fn close_active_segment(&mut self) -> Result<()> {
         self.sync()?;
-        if let Some(files) = self.files.take() {
-            files.close(&self.active.path, &mut self.index)?;
+        if let Some(index_files) = self.index_files.take() {
+            index_files.close(&self.active.path, &mut self.index)?;
         }
         write_producer_snapshot(&self.dir, self.end)
     }
 
-    /// Closes the log cleanly.
+    /// Closes the log at a clean stop, so that the next start knows where it ended.
     pub(crate) fn close(&mut self) -> Result<()> {
-        self.finish()?;
+        self.close_active_segment()?;
         atomic::sync_dir(&self.dir)
     }
 
@@ -257,16 +289,20 @@ impl Log {
         if end >= self.end {
             return Ok(0);
         }
+
         self.forget_after(end)?;
+
+        // Reads wait while the list of segments is locked, so none sees a half-truncated log.
         let reader = self.reader.clone();
         let mut removed_bytes = 0;
         reader.change(|segments| {
             let start = segments.first().map_or(end, |segment| segment.base);
             if end < start {
-                return Err(self.misfit(&format!(
+                return Err(self.inconsistent_write(&format!(
                     "it cannot be truncated to {end}, because it starts at {start}"
                 )));
             }
+
             while segments.len() > 1
                 && let Some(last) = segments.pop_if(|segment| segment.base >= end)
             {
@@ -274,70 +310,79 @@ impl Log {
                 remove_segment(&last.path)?;
                 atomic::sync_dir(&self.dir)?;
             }
+
             let active = segments.last().expect("the first segment stays");
-            let before = active.bytes();
-            self.cut_segment(active, end)?;
-            removed_bytes += before - active.bytes();
+            let bytes_before = active.bytes();
+            self.truncate_segment(active, end)?;
+            removed_bytes += bytes_before - active.bytes();
             self.active = Arc::clone(active);
             Ok(())
         })?;
+
         self.end = end;
-        self.dirty = false;
+        self.needs_sync = false;
         Ok(removed_bytes)
     }
 
-    /// Updates the files that show how far the log reached, before it gets shorter: after a crash
-    /// in between, it must not look as if it had lost records.
+    /// Removes all traces of offsets after `end` from the producer snapshots and
+    /// `leader-epoch-checkpoint`. This must precede a truncation: otherwise, after a crash in
+    /// between, the shorter log would look as if it had lost records.
     fn forget_after(&mut self, end: Offset) -> Result<()> {
         for name in names(&self.dir)? {
             if numbered(&name, "snapshot").is_some_and(|offset| offset > end) {
                 atomic::remove(&self.dir.join(name))?;
             }
         }
+
         self.epochs.retain(|(_, start)| *start < end);
-        // This syncs the directory.
+        // This write also fsyncs the directory, which makes the deletions above durable.
         epoch_checkpoint::write(&self.dir.join(EPOCH_CHECKPOINT_FILE), &self.epochs)
     }
 
-    fn cut_segment(&mut self, segment: &Segment, end: Offset) -> Result<()> {
+    /// Durably truncates `segment` at the offset `end`, which must be between two batches, and
+    /// rebuilds its index.
+    fn truncate_segment(&mut self, segment: &Segment, end: Offset) -> Result<()> {
         let mut index = Index::new(segment.base);
-        let mut bytes = 0;
-        let mut reached = segment.base;
+        let mut kept_bytes = 0;
+        let mut scanned_end = segment.base;
         let mut scan = BatchScan::new(&segment.file, 0, segment.bytes());
-        while reached < end {
+        while scanned_end < end {
             let next = scan.next().context("read", &segment.path)?;
             let Next::Batch(position, batch) = next else {
-                return Err(self.misfit("a batch to be kept cannot be read"));
+                return Err(self.inconsistent_write("a batch to be kept cannot be read"));
             };
             if batch.end_offset() > end {
-                return Err(
-                    self.misfit(&format!("offset {end} is inside a batch, not between two"))
-                );
+                return Err(self.inconsistent_write(&format!(
+                    "offset {end} is inside a batch, not between two"
+                )));
             }
             index.push(batch.header(), position);
-            reached = batch.end_offset();
-            bytes = position + batch.size() as u64;
+            scanned_end = batch.end_offset();
+            kept_bytes = position + batch.size() as u64;
         }
-        segment.reset(bytes, index.entries());
-        cut(&segment.file, bytes).context("truncate", &segment.path)?;
-        self.files = Some(IndexFiles::create(&segment.path, &index)?);
+
+        segment.reset(kept_bytes, index.entries());
+        cut(&segment.file, kept_bytes).context("truncate", &segment.path)?;
+        self.index_files = Some(IndexFiles::create(&segment.path, &index)?);
         self.index = index;
         Ok(())
     }
 
-    /// The error for a command that does not fit the log, which is a bug.
-    fn misfit(&self, what: &str) -> StorageFault {
-        let sentence = format!(
+    /// The error for a command that is inconsistent with the log, which only a bug in kraftd can
+    /// cause.
+    fn inconsistent_write(&self, what: &str) -> StorageFault {
+        let message = format!(
             "The log in {} ends at offset {} and a write is inconsistent with it: {what}; this is \
              a bug of kraftd: report it and restart the node.",
             self.dir.display(),
             self.end
         );
-        StorageFault::new(FaultKind::Damaged, &self.dir, sentence)
+        StorageFault::new(FaultKind::Damaged, &self.dir, message)
     }
 }
 
-/// Deletes the files of a segment, the log first: the next start deletes an index without a log.
+/// Deletes a segment and then its indexes. If a crash leaves an index without its segment, the next
+/// start deletes it.
 pub(crate) fn remove_segment(log: &Path) -> Result<()> {
     for extension in ["log", "index", "timeindex"] {
         atomic::remove(&log.with_extension(extension))?;
@@ -345,35 +390,39 @@ pub(crate) fn remove_segment(log: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The producer snapshot that Java writes at the end of each closed segment, without producers:
-/// version 1, CRC-32C of the count, count 0.
+/// The bytes of a producer snapshot without producers, as the Java controller writes it at the end
+/// of each closed segment: version 1, the CRC-32C of the count, and the count 0.
 pub(crate) const NO_PRODUCERS: [u8; 10] = [0, 1, 0x48, 0x67, 0x4b, 0xc7, 0, 0, 0, 0];
 
-/// Checks that the path still leads to the open file and that no other process wrote to it. In a
-/// removed or replaced directory acknowledged records would be lost, and a second writer (an
-/// operator deleted the lock file) would damage the log.
-fn check_still_ours(segment: &Segment, end: u64) -> Result<()> {
+/// Checks that the segment's path still leads to the open file, and that no other process wrote to
+/// it. In a removed or replaced directory, acknowledged records would be lost. A second writer,
+/// which is possible if an operator deleted the lock file, would damage the log.
+fn check_segment_untouched(segment: &Segment, expected_bytes: u64) -> Result<()> {
     let path = &segment.path;
-    let open = segment.file.metadata().context("read", path)?;
+    let open_file = segment.file.metadata().context("read", path)?;
     let refuse = |what: &str| {
-        let sentence = format!(
+        let message = format!(
             "{} {what} while it was in use; nothing more is written to the directory. If files \
              were restored, start once with --restored, or set the environment variable \
              KRAFTD_RESTORED to the current time.",
             path.display()
         );
-        Err(StorageFault::new(FaultKind::Identity, path, sentence))
+        Err(StorageFault::new(FaultKind::Identity, path, message))
     };
+
     match fs::metadata(path) {
-        Ok(named) if !named.is_same_file(&open) => refuse("was replaced by another file"),
-        Ok(_) if open.bytes != end => refuse("was written by another process"),
+        Ok(file_at_path) if !file_at_path.is_same_file(&open_file) => {
+            refuse("was replaced by another file")
+        }
+        Ok(_) if open_file.bytes != expected_bytes => refuse("was written by another process"),
         Ok(_) => Ok(()),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => refuse("was removed"),
         Err(error) => Err(error).context("read", path),
     }
 }
 
-/// Its name shows that the log was synced up to `end`.
+/// Writes an empty producer snapshot at `end`. Its file name tells a later start that the log was
+/// fsynced up to that offset.
 pub(crate) fn write_producer_snapshot(dir: &Path, end: Offset) -> Result<()> {
     let path = log_path(dir, end).with_extension("snapshot");
     fs::write(&path, &NO_PRODUCERS).context("write", &path)

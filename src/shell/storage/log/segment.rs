@@ -1,8 +1,9 @@
 //! Segment files, and reads of the log.
 //!
-//! The disk thread appends, rolls and truncates; another thread reads. They share the list of
-//! segments and the published length of each: below it are complete batches that do not change. The
-//! list is locked only to change it, and during reads, so a truncation waits for the current read.
+//! The disk thread appends, rolls and truncates, while another thread reads. They share the list of
+//! segments and the published length of each. Below that length are complete batches that do not
+//! change. The list is locked only for a change of it and during a read, so a truncation waits for
+//! the current read.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -26,14 +27,16 @@ pub fn log_path(dir: &Path, base: Offset) -> PathBuf {
     dir.join(format!("{:020}.log", base.0))
 }
 
-/// One segment file.
+/// An open segment file, which the disk thread and the reading thread share.
 #[derive(Debug)]
 pub(crate) struct Segment {
-    /// Offset of the first record, from the name.
+    /// The base offset: the offset of the segment's first record, as in the file name.
     pub(crate) base: Offset,
     pub(crate) path: PathBuf,
     pub(crate) file: File,
+    /// The published length: readers may read the file up to here.
     bytes: AtomicU64,
+    /// The offset index of the published batches.
     entries: RwLock<Vec<Entry>>,
 }
 
@@ -55,7 +58,8 @@ impl Segment {
         self.bytes.load(Ordering::Acquire)
     }
 
-    /// Publishes a new length and a new index entry.
+    /// Makes an appended batch visible to readers: sets the new length, and adds its index entry if
+    /// it has one.
     pub(crate) fn publish(&self, bytes: u64, entry: Option<Entry>) {
         if let Some(entry) = entry {
             self.entries
@@ -66,22 +70,27 @@ impl Segment {
         self.bytes.store(bytes, Ordering::Release);
     }
 
-    /// Publishes a shorter length and its index entries.
+    /// Replaces the published length and the index entries, before the file is truncated.
     pub(crate) fn reset(&self, bytes: u64, entries: &[Entry]) {
         self.bytes.store(bytes, Ordering::Release);
         *self.entries.write().unwrap_or_else(PoisonError::into_inner) = entries.to_vec();
     }
 
-    /// The position of the batch with `from`, or of the next one; `None` if there is none.
-    fn find(&self, from: Offset) -> Result<Option<u64>> {
+    /// The file position of the first batch that ends at or after the offset `from`. `None` if the
+    /// segment has no such batch.
+    fn find_position(&self, from: Offset) -> Result<Option<u64>> {
         let end = self.bytes();
-        let relative = from.0.saturating_sub(self.base.0);
+        let relative_offset = from.0.saturating_sub(self.base.0);
+
+        // The index is sparse, so start at its last entry at or before the offset, and scan the
+        // batch headers from there.
         let mut position = {
             let entries = self.entries.read().unwrap_or_else(PoisonError::into_inner);
-            let above = entries.partition_point(|entry| i64::from(entry.relative) <= relative);
-            above
+            let entries_before =
+                entries.partition_point(|entry| i64::from(entry.relative) <= relative_offset);
+            entries_before
                 .checked_sub(1)
-                .map_or(0, |at| u64::from(entries[at].position))
+                .map_or(0, |last| u64::from(entries[last].position))
         };
         while position + HEADER_BYTES as u64 <= end {
             let mut bytes = [0; HEADER_BYTES];
@@ -98,54 +107,59 @@ impl Segment {
         Ok(None)
     }
 
-    /// Complete batches from `position` on that start before `until`: up to `bytes_max` bytes, but
-    /// at least one.
+    /// Reads complete batches from `position` on that start before the offset `until`, and checks
+    /// their CRCs. Returns up to `bytes_max` bytes, but at least one batch.
     fn read(&self, position: u64, until: Offset, bytes_max: usize) -> Result<Bytes> {
-        let left = self.bytes().saturating_sub(position);
-        let bytes = left.min(bytes_max.clamp(HEADER_BYTES, READ_BYTES_MAX) as u64);
+        let bytes_left = self.bytes().saturating_sub(position);
+        let bytes = bytes_left.min(bytes_max.clamp(HEADER_BYTES, READ_BYTES_MAX) as u64);
         let mut buffer = read_at(&self.file, position, bytes).context("read", &self.path)?;
+
+        // The first batch is returned whole even if it exceeds the limit, so that a fetch always
+        // makes progress.
         let first = BatchHeader::parse(&buffer).map_err(|fault| self.damaged(position, &fault))?;
-        if first.size() as u64 > left {
+        if first.size() as u64 > bytes_left {
             return Err(self.damaged(position, &BatchFault::Truncated));
         }
         if first.size() > buffer.len() {
             buffer =
                 read_at(&self.file, position, first.size() as u64).context("read", &self.path)?;
         }
+
         let mut rest = buffer.clone();
-        let mut valid = 0;
+        let mut valid_bytes = 0;
         loop {
             match Batch::take_from(&mut rest) {
                 Ok(Some(batch)) => {
                     if batch.base_offset() >= until
-                        || (valid > 0 && valid + batch.size() > bytes_max)
+                        || (valid_bytes > 0 && valid_bytes + batch.size() > bytes_max)
                     {
                         break;
                     }
                     batch
                         .verify_crc()
-                        .map_err(|fault| self.damaged(position + valid as u64, &fault))?;
-                    valid += batch.size();
+                        .map_err(|fault| self.damaged(position + valid_bytes as u64, &fault))?;
+                    valid_bytes += batch.size();
                 }
                 Ok(None) => break,
-                Err(fault) => return Err(self.damaged(position + valid as u64, &fault)),
+                Err(fault) => return Err(self.damaged(position + valid_bytes as u64, &fault)),
             }
         }
-        Ok(buffer.slice(..valid))
+        Ok(buffer.slice(..valid_bytes))
     }
 
-    /// The error for bytes that were valid when this process wrote or recovered them.
+    /// The error for corrupt bytes that were valid when this process wrote or recovered them.
     fn damaged(&self, position: u64, fault: &BatchFault) -> StorageFault {
-        let sentence = format!(
+        let message = format!(
             "{} is damaged at byte {position}: {fault}. The bytes were valid when this process \
              started or wrote them, so the disk or the file system changed them; check the disk.",
             self.path.display()
         );
-        StorageFault::new(FaultKind::Damaged, &self.path, sentence)
+        StorageFault::new(FaultKind::Damaged, &self.path, message)
     }
 }
 
-/// The segments in ascending order, shared with the reading thread.
+/// A handle for reading the log from any thread. It shares the list of segments, in ascending
+/// order, with the disk thread.
 #[derive(Clone, Debug)]
 pub(crate) struct LogReader {
     segments: Arc<RwLock<Vec<Arc<Segment>>>>,
@@ -158,18 +172,19 @@ impl LogReader {
         }
     }
 
-    /// See [`kraftd_core::disk::Command::Read`].
+    /// Reads batches from one segment, as [`kraftd_core::disk::Command::Read`] specifies.
     pub(crate) fn read(&self, from: Offset, until: Offset, bytes_max: usize) -> Result<Bytes> {
         let segments = self.segments.read().unwrap_or_else(PoisonError::into_inner);
-        let above = segments.partition_point(|segment| segment.base <= from);
-        let Some(first) = above.checked_sub(1) else {
+        let segments_before = segments.partition_point(|segment| segment.base <= from);
+        let Some(first) = segments_before.checked_sub(1) else {
             return Ok(Bytes::new());
         };
+
         for segment in &segments[first..] {
             if segment.base >= until {
                 break;
             }
-            if let Some(position) = segment.find(from)? {
+            if let Some(position) = segment.find_position(from)? {
                 return segment.read(position, until, bytes_max);
             }
         }
@@ -183,7 +198,7 @@ impl LogReader {
             .push(segment);
     }
 
-    /// Changes the list while no read is running.
+    /// Changes the list of segments under its lock, so that no read runs at the same time.
     pub(crate) fn change<T>(
         &self,
         change: impl FnOnce(&mut Vec<Arc<Segment>>) -> Result<T>,
@@ -196,7 +211,7 @@ impl LogReader {
     }
 }
 
-/// Truncates a file durably.
+/// Truncates a file to `bytes` and fsyncs it.
 pub(crate) fn cut(file: &File, bytes: u64) -> io::Result<()> {
     file.set_len(bytes)?;
     file.sync_all()

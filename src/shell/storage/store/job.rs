@@ -1,4 +1,5 @@
-//! Slow work that must not delay the commands of the disk.
+//! Slow disk work that runs outside the disk thread, so that it does not delay appends: reads, and
+//! writing and checking snapshots.
 
 use std::path::{Path, PathBuf};
 
@@ -11,7 +12,8 @@ use crate::storage::snapshot::pace::Pace;
 use crate::storage::snapshot::receive::Receiving;
 use crate::storage::snapshot::{self, Outcome, SnapshotFile};
 
-/// Work that can run on another thread, or later.
+/// A read or a snapshot task that the store hands to its driver, to be run on another thread or
+/// later.
 #[derive(Debug)]
 pub struct Job(pub(super) Work);
 
@@ -20,11 +22,13 @@ pub struct Job(pub(super) Work);
 pub enum JobKind {
     /// Reads from the log or from a snapshot.
     Read,
+    /// Writes a snapshot of this node's metadata.
     WriteSnapshot,
-    /// Checks a fetched snapshot and gives it its name.
+    /// Checks a completely fetched snapshot and renames it to its final name.
     CheckSnapshot,
 }
 
+/// The inputs of a [`Job`].
 #[derive(Debug)]
 pub(super) enum Work {
     Read {
@@ -45,13 +49,13 @@ pub(super) enum Work {
         dir: PathBuf,
         order: SnapshotOrder,
         pace: Pace,
-        /// Of the disk, before the write.
+        /// The free space on the disk before the snapshot is written.
         free_bytes: Option<u64>,
     },
     CheckSnapshot(PathBuf, OffsetAndEpoch, Receiving),
 }
 
-/// Turns reads into jobs, on any thread.
+/// Turns read commands into jobs. Any thread can use it, so reads need not queue behind writes.
 #[derive(Clone, Debug)]
 pub struct Reader {
     pub(super) dir: PathBuf,
@@ -59,7 +63,7 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// `None` if the command is no read.
+    /// The job that executes a read command. `None` for any other command.
     pub fn job(&self, command: &Command) -> Option<Job> {
         Some(Job(match *command {
             Command::Read {
@@ -100,7 +104,7 @@ impl Job {
         }
     }
 
-    /// The snapshot of this node that it writes.
+    /// The id of the snapshot that the job writes. `None` for other kinds of job.
     pub(in crate::storage) const fn writes(&self) -> Option<OffsetAndEpoch> {
         match &self.0 {
             Work::WriteSnapshot { order, .. } => Some(order.id),
@@ -108,7 +112,7 @@ impl Job {
         }
     }
 
-    /// Does the work. `None` for a snapshot that was cancelled.
+    /// Runs the job and returns its completion. `None` if it wrote a snapshot that was cancelled.
     pub fn run(self) -> Option<Completion> {
         self.try_run()
             .unwrap_or_else(|fault| Some(Completion::Failed(fault.sentence)))
@@ -133,8 +137,8 @@ impl Job {
                 position,
                 max_bytes,
             } => {
-                // The process can continue: this node needs the file only at its next start, which
-                // checks it again.
+                // A failed read does not stop the process: this node needs the snapshot only at its
+                // next start, which checks it again.
                 let chunk = read_snapshot(&dir, id, position, max_bytes)
                     .unwrap_or_else(|fault| SnapshotChunk::Failed(fault.sentence));
                 Completion::SnapshotRead { token, chunk }
@@ -154,7 +158,8 @@ impl Job {
                     free_bytes,
                 },
                 Outcome::Cancelled => return Ok(None),
-                // The log still has everything, and a full disk can have space for the log.
+                // This does not stop the process: the log still has all records, and a disk that is
+                // too full for a snapshot can have space for the log.
                 Outcome::Failed(fault) => Completion::SnapshotNotWritten {
                     id: order.id,
                     reason: fault.sentence,
@@ -177,7 +182,8 @@ fn read_snapshot(
     if id == OffsetAndEpoch::BOOTSTRAP {
         return Ok(SnapshotChunk::NotFound);
     }
-    // It can be retired while a peer fetches it.
+
+    // The snapshot can be deleted while a peer is fetching it.
     match SnapshotFile::open_if_present(&snapshot::path(dir, id))? {
         Some(file) => file.read(position, max_bytes),
         None => Ok(SnapshotChunk::NotFound),

@@ -1,9 +1,12 @@
-//! Executes the commands of the disk, without threads or a clock. `threads` drives it in a server.
+//! Executes the core's disk commands, without threads or a clock. In a server, `threads` drives it.
 //!
-//! Waiting appends are written together and synced once. The commit mark is written in place after
-//! them, only as far as the log is durable, and synced once a second: it can be behind, never
-//! ahead. What only Java reads and can do without is written with that sync, so that it does not
-//! delay a failover: the epochs of the log, and a follower's leader in `quorum-state`.
+//! Queued appends are written together and share one fsync. The commit mark (`kraftd-commit`) is
+//! overwritten after them, only as far as the log is durable, and fsynced once a second. So it can
+//! lag behind the commit offset, but is never ahead of the log.
+//!
+//! Two writes are deferred to that periodic fsync, so that they do not delay a failover: new epochs
+//! in `leader-epoch-checkpoint`, and a follower's leader in `quorum-state`. Only the Java
+//! controller needs them, and it can start without them.
 
 mod job;
 mod retired;
@@ -32,9 +35,9 @@ use super::recovery::{OpenOptions, Plan};
 use super::snapshot::pace::{CancelOnDrop, pace};
 use super::snapshot::receive::{Received, Receiving};
 
-/// Appends are grouped up to this size before a sync.
+/// Queued appends share one fsync until they reach this size.
 const GROUP_BYTES_MAX: usize = 8 << 20;
-/// The maximum time between a write of the commit mark and its sync.
+/// The maximum time between a write of the commit mark and its fsync.
 const MARK_SYNC_MS: u64 = 1000;
 /// How long a retired segment is kept: Java's `file.delete.delay.ms`, which is fixed for the
 /// metadata log.
@@ -55,34 +58,36 @@ pub struct Store {
     dir: PathBuf,
     snapshot_delete_delay_ms: u64,
     log: Log,
-    /// Everything below is synced.
-    durable: Offset,
-    /// `leader-epoch-checkpoint` may lack the newest epochs.
+    /// The offset up to which the log is fsynced (exclusive).
+    durable_end: Offset,
+    /// Whether the log has an epoch that is not yet written to `leader-epoch-checkpoint`.
     has_new_epoch: bool,
-    mark: CommitFile,
-    /// Created with the first election state.
-    vote: Option<VoteFile>,
-    /// `kraftd-voters` exists.
+    commit_file: CommitFile,
+    /// The open `kraftd-vote`. It is created when this process first saves the election state.
+    vote_file: Option<VoteFile>,
+    /// Whether `kraftd-voters` exists. A repair writes it, and it is deleted after the recovery.
     has_former_voters: bool,
     node_id: Option<NodeId>,
     /// The content of `quorum-state`, once this process has written it.
-    state_written: Option<QuorumState>,
-    /// A newer one, which only `kraftd-vote` has.
-    state_pending: Option<QuorumState>,
-    /// A commit offset above `durable`.
+    written_quorum_state: Option<QuorumState>,
+    /// An election state that is durable in `kraftd-vote`, but not yet written to `quorum-state`.
+    deferred_quorum_state: Option<QuorumState>,
+    /// A commit offset above `durable_end`. It is written once the log is fsynced that far.
     pending_commit: Option<OffsetAndEpoch>,
-    /// When the written mark must be synced, and the pending files written.
-    catch_up_at: Option<Instant>,
+    /// When the commit mark must be fsynced and the deferred files written.
+    deferred_writes_due: Option<Instant>,
     retired: RetiredFiles,
-    /// A snapshot that is being fetched.
-    receiving: Option<Receiving>,
-    /// Of the newest snapshot of this node.
-    writing: Option<CancelOnDrop>,
+    /// The snapshot that this node is fetching from the leader.
+    fetched_snapshot: Option<Receiving>,
+    /// The handle of the last snapshot that this node began to write. Dropping it cancels the
+    /// write.
+    snapshot_write: Option<CancelOnDrop>,
     _locks: Vec<DirLock>,
 }
 
 impl Store {
-    /// Carries out the plan of a start. `locks` last until the store is dropped.
+    /// Carries out the recovery plan of a start and opens the log. `locks` are held until the store
+    /// is dropped.
     pub(crate) fn open(
         options: &OpenOptions,
         plan: Plan,
@@ -96,55 +101,61 @@ impl Store {
             cluster_id: options.cluster_id.clone(),
             ..plan.mark.clone().unwrap_or_default()
         };
+
         let (log, recovered) = plan.apply(limits)?;
         let store = Self {
             dir: options.dir.clone(),
             snapshot_delete_delay_ms: options.snapshot_delete_delay_ms,
             has_new_epoch: false,
-            durable: log.end(),
+            durable_end: log.end(),
             log,
-            mark: CommitFile::open(&options.dir.join(COMMIT_FILE), mark)?,
-            vote: None,
+            commit_file: CommitFile::open(&options.dir.join(COMMIT_FILE), mark)?,
+            vote_file: None,
             has_former_voters: fs::exists(&options.dir.join(VOTERS_FILE)),
             node_id: options.node_id,
-            state_written: None,
-            state_pending: None,
+            written_quorum_state: None,
+            deferred_quorum_state: None,
             pending_commit: None,
-            catch_up_at: None,
+            deferred_writes_due: None,
             retired: RetiredFiles::default(),
-            receiving: None,
-            writing: None,
+            fetched_snapshot: None,
+            snapshot_write: None,
             _locks: locks,
         };
         Ok((store, recovered))
     }
 
-    /// The partition's directory.
+    /// The directory of the metadata partition.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
     pub fn reader(&self) -> Reader {
-        let (dir, log) = (self.dir.clone(), self.log.reader());
-        Reader { dir, log }
+        Reader {
+            dir: self.dir.clone(),
+            log: self.log.reader(),
+        }
     }
 
-    /// Executes `first`. An append takes further appends and commit marks from `waiting` into its
-    /// sync, and the command that ends the group is returned unexecuted. Completions go to `done`
-    /// as soon as they are true, slow work goes to `jobs`.
+    /// Executes `command`. An append also takes further appends and commit offsets from
+    /// `next_queued`, so that they share its fsync. The first other command from there is returned
+    /// unexecuted. Completions go to `on_completion` as soon as they hold, and slow work goes to
+    /// `on_job`.
     ///
     /// # Errors
-    /// When the file system fails, or the command does not fit the log. Both are final.
+    /// When the file system fails, or the command is inconsistent with the log. Both are fatal.
     pub fn execute(
         &mut self,
         now: Instant,
-        first: Command,
-        waiting: &mut dyn FnMut() -> Option<Command>,
-        done: &mut dyn FnMut(Completion),
-        jobs: &mut dyn FnMut(Job),
+        command: Command,
+        next_queued: &mut dyn FnMut() -> Option<Command>,
+        on_completion: &mut dyn FnMut(Completion),
+        on_job: &mut dyn FnMut(Job),
     ) -> Result<Option<Command>> {
+        // Make sure that the directory was not replaced before changing it. An append checks that
+        // itself, and a commit offset goes to a file that is already open.
         if !matches!(
-            first,
+            command,
             Command::Append { .. }
                 | Command::SaveCommit { .. }
                 | Command::Read { .. }
@@ -152,26 +163,33 @@ impl Store {
         ) {
             self.log.check_still_ours()?;
         }
-        match first {
+
+        match command {
             Command::Append { token, batches, .. } => {
                 let bytes = batches.len();
                 self.append(now, batches)?;
-                return self.append_group(now, token, bytes, waiting, done);
+                return self.append_group(now, token, bytes, next_queued, on_completion);
             }
-            Command::Truncate { token, end } => done(self.truncate(token, end)?),
-            Command::MoveLogStart { token, to } => done(self.move_start(now, token, to)?),
+            Command::Truncate { token, end } => on_completion(self.truncate(token, end)?),
+            Command::MoveLogStart { token, to } => on_completion(self.move_start(now, token, to)?),
             Command::DeleteSnapshot(id) => self.delete_snapshot(now, id)?,
-            Command::RestartLog { token, at } => done(self.restart(now, token, at)?),
-            Command::SaveQuorumState { token, state } => done(self.save_state(now, token, state)?),
+            Command::RestartLog { token, at } => on_completion(self.restart(now, token, at)?),
+            Command::SaveQuorumState { token, state } => {
+                on_completion(self.save_election_state(now, token, state)?)
+            }
             Command::SaveCommit { commit } => self.save_commit(now, commit)?,
-            Command::ReceiveSnapshot(part) => self.receive_snapshot(&part, done, jobs)?,
+            Command::ReceiveSnapshot(part) => {
+                self.receive_snapshot(&part, on_completion, on_job)?
+            }
             read @ (Command::Read { .. } | Command::ReadSnapshot { .. }) => {
-                self.reader().job(&read).into_iter().for_each(jobs);
+                self.reader().job(&read).into_iter().for_each(on_job);
             }
             Command::WriteSnapshot(order) => {
                 let (cancel, pace) = pace();
-                self.writing = Some(cancel);
-                jobs(Job(Work::WriteSnapshot {
+                // This drops the previous handle, which cancels that snapshot if it is still being
+                // written.
+                self.snapshot_write = Some(cancel);
+                on_job(Job(Work::WriteSnapshot {
                     dir: self.dir.clone(),
                     order,
                     pace,
@@ -180,82 +198,94 @@ impl Store {
             }
             Command::Close => {
                 self.log.close()?;
-                self.catch_up()?;
+                self.flush_deferred_writes()?;
                 self.cancel_snapshot();
             }
         }
         Ok(None)
     }
 
-    /// The time of the next sync of the commit mark or deletion of a retired file.
+    /// When [`Self::run_due`] next has work: an fsync of the commit mark, or the deletion of a
+    /// retired file.
     pub fn next_due(&self) -> Option<Instant> {
-        let due = self.catch_up_at.into_iter().chain(self.retired.next());
+        let due = self
+            .deferred_writes_due
+            .into_iter()
+            .chain(self.retired.next());
         due.min()
     }
 
-    /// Does the work that is due.
+    /// Does the deferred writes and the deletions that are due at `now`.
     ///
     /// # Errors
-    /// When the sync fails, which is final.
+    /// When a write or fsync fails, which is fatal.
     pub fn run_due(&mut self, now: Instant) -> Result<()> {
-        if self.catch_up_at.take_if(|at| *at <= now).is_some() {
-            self.catch_up()?;
+        if self
+            .deferred_writes_due
+            .take_if(|due| *due <= now)
+            .is_some()
+        {
+            self.flush_deferred_writes()?;
         }
         self.retired.delete_due(now);
         Ok(())
     }
 
-    fn catch_up_soon(&mut self, now: Instant) {
-        self.catch_up_at
+    fn schedule_deferred_writes(&mut self, now: Instant) {
+        self.deferred_writes_due
             .get_or_insert_with(|| now.plus_ms(MARK_SYNC_MS));
     }
 
-    /// Syncs the mark, and writes the files that may be behind.
-    fn catch_up(&mut self) -> Result<()> {
-        self.mark.sync()?;
+    /// Fsyncs the commit mark, and brings `leader-epoch-checkpoint` and `quorum-state` up to date.
+    fn flush_deferred_writes(&mut self) -> Result<()> {
+        self.commit_file.sync()?;
+
         self.log.check_still_ours()?;
         if std::mem::take(&mut self.has_new_epoch) {
             epoch_checkpoint::write(&self.dir.join(EPOCH_CHECKPOINT_FILE), self.log.epochs())?;
         }
-        let pending = self.state_pending.take();
-        pending.map_or(Ok(()), |state| self.write_state(state))
-    }
-
-    fn write_state(&mut self, state: QuorumState) -> Result<()> {
-        quorum_state::write(&self.dir.join(QUORUM_STATE_FILE), &state)?;
-        (self.state_written, self.state_pending) = (Some(state), None);
-        Ok(())
-    }
-
-    /// Makes the job that writes a snapshot end soon.
-    pub(super) fn cancel_snapshot(&mut self) {
-        self.writing = None;
-    }
-
-    fn append(&mut self, now: Instant, batches: Bytes) -> Result<()> {
-        let before = self.log.last_epoch();
-        self.log.append(batches)?;
-        if self.log.last_epoch() != before {
-            self.has_new_epoch = true;
-            self.catch_up_soon(now);
+        if let Some(state) = self.deferred_quorum_state.take() {
+            self.write_quorum_state(state)?;
         }
         Ok(())
     }
 
-    /// Adds the waiting appends to the first one, syncs once and completes them all. Returns the
-    /// command that ended the group.
+    fn write_quorum_state(&mut self, state: QuorumState) -> Result<()> {
+        quorum_state::write(&self.dir.join(QUORUM_STATE_FILE), &state)?;
+        self.written_quorum_state = Some(state);
+        self.deferred_quorum_state = None;
+        Ok(())
+    }
+
+    /// Cancels the snapshot that is being written, if any. Its job ends soon afterwards.
+    pub(super) fn cancel_snapshot(&mut self) {
+        self.snapshot_write = None;
+    }
+
+    fn append(&mut self, now: Instant, batches: Bytes) -> Result<()> {
+        let previous_epoch = self.log.last_epoch();
+        self.log.append(batches)?;
+        if self.log.last_epoch() != previous_epoch {
+            self.has_new_epoch = true;
+            self.schedule_deferred_writes(now);
+        }
+        Ok(())
+    }
+
+    /// Writes the queued appends after the first one, fsyncs once, and completes them all. Returns
+    /// the command that ended the group, which is not executed yet.
     fn append_group(
         &mut self,
         now: Instant,
-        first: Token,
+        first_token: Token,
         mut bytes: usize,
-        waiting: &mut dyn FnMut() -> Option<Command>,
-        done: &mut dyn FnMut(Completion),
+        next_queued: &mut dyn FnMut() -> Option<Command>,
+        on_completion: &mut dyn FnMut(Completion),
     ) -> Result<Option<Command>> {
-        let mut tokens = vec![first];
-        let mut other = None;
+        let mut tokens = vec![first_token];
+        let mut next_command = None;
         while bytes < GROUP_BYTES_MAX
-            && let Some(command) = waiting()
+            && let Some(command) = next_queued()
         {
             match command {
                 Command::Append { token, batches, .. } => {
@@ -265,26 +295,29 @@ impl Store {
                 }
                 Command::SaveCommit { commit } => self.save_commit(now, commit)?,
                 command => {
-                    other = Some(command);
+                    next_command = Some(command);
                     break;
                 }
             }
         }
+
+        // An append is acknowledged only after the fsync, and only then may the commit mark cover
+        // it.
         self.log.sync()?;
-        self.durable = self.log.end();
+        self.durable_end = self.log.end();
         for token in tokens {
-            done(Completion::Appended(token));
+            on_completion(Completion::Appended(token));
         }
         if let Some(commit) = self.pending_commit.take() {
             self.save_commit(now, commit)?;
         }
-        Ok(other)
+        Ok(next_command)
     }
 
     fn truncate(&mut self, token: Token, end: Offset) -> Result<Completion> {
         self.check_committed(end)?;
         let removed_bytes = self.log.truncate(end)?;
-        self.durable = self.log.end();
+        self.durable_end = self.log.end();
         Ok(Completion::Truncated {
             token,
             removed_bytes,
@@ -310,103 +343,119 @@ impl Store {
     fn restart(&mut self, now: Instant, token: Token, at: OffsetAndEpoch) -> Result<Completion> {
         self.check_committed(at.offset)?;
         let retired = self.log.restart(at)?;
-        self.durable = self.log.end();
+        self.durable_end = self.log.end();
         self.delete_later(now, retired);
         Ok(Completion::LogRestarted { token })
     }
 
-    fn save_state(&mut self, now: Instant, token: Token, state: QuorumState) -> Result<Completion> {
-        // The copy comes first: only it has the loss, without which a start would trust
+    /// Makes the epoch, leader and vote durable in `kraftd-vote`, and writes or defers
+    /// `quorum-state`.
+    fn save_election_state(
+        &mut self,
+        now: Instant,
+        token: Token,
+        state: QuorumState,
+    ) -> Result<Completion> {
+        // `kraftd-vote` comes first. Only it records a loss, and without that a start would trust
         // `quorum-state`.
-        match &mut self.vote {
-            Some(vote) => vote.write(&state)?,
-            None => self.vote = Some(VoteFile::create(&self.dir, &state)?),
+        match &mut self.vote_file {
+            Some(vote_file) => vote_file.write(&state)?,
+            None => self.vote_file = Some(VoteFile::create(&self.dir, &state)?),
         }
+
+        // The voters that a repair saved are needed only until the node has recovered.
         if state.loss.is_none() && std::mem::take(&mut self.has_former_voters) {
             atomic::remove(&self.dir.join(VOTERS_FILE))?;
         }
-        if self.follows_own_vote(&state) {
-            self.state_pending = Some(state);
-            self.catch_up_soon(now);
+
+        if self.only_adds_elected_leader(&state) {
+            self.deferred_quorum_state = Some(state);
+            self.schedule_deferred_writes(now);
         } else {
-            self.write_state(state)?;
+            self.write_quorum_state(state)?;
         }
         Ok(Completion::QuorumStateSaved(token))
     }
 
-    /// Whether `state` only adds that another node has won with the vote in `quorum-state`. From
-    /// that file, Java learns the same leader again. The leader's own file cannot wait: Java would
-    /// be a candidate in the epoch that it has led.
-    fn follows_own_vote(&self, state: &QuorumState) -> bool {
-        let (Some(old), Some(own)) = (&self.state_written, self.node_id) else {
+    /// Whether `state` differs from `quorum-state` only in that the node that got the local vote
+    /// has become the leader. That write can be deferred: started from the old file, the Java
+    /// controller learns the same leader again. The leader's own write cannot: the Java controller
+    /// would become a candidate in an epoch that this node has led.
+    fn only_adds_elected_leader(&self, state: &QuorumState) -> bool {
+        let (Some(written), Some(local_id)) = (&self.written_quorum_state, self.node_id) else {
             return false;
         };
-        let winner = old.voted.map(|it| it.id).filter(|id| *id != own);
-        let followed = QuorumState {
+
+        let winner = written
+            .voted
+            .map(|candidate| candidate.id)
+            .filter(|id| *id != local_id);
+        let following_winner = QuorumState {
             leader: winner,
-            voted: state.voted.and(old.voted),
-            ..old.clone()
+            voted: state.voted.and(written.voted),
+            ..written.clone()
         };
-        winner.is_some() && old.leader.is_none() && *state == followed
+        winner.is_some() && written.leader.is_none() && *state == following_winner
     }
 
     fn delete_later(&mut self, now: Instant, retired: Retired) {
-        let at = now.plus_ms(self.snapshot_delete_delay_ms);
-        self.retired.add(retired.snapshot_files, at);
-        let at = now.plus_ms(SEGMENT_DELETE_DELAY_MS);
-        self.retired.add(retired.segment_files, at);
+        let due = now.plus_ms(self.snapshot_delete_delay_ms);
+        self.retired.add(retired.snapshot_files, due);
+        let due = now.plus_ms(SEGMENT_DELETE_DELAY_MS);
+        self.retired.add(retired.segment_files, due);
     }
 
-    /// Writes a part of a fetched snapshot. A job checks the complete one.
+    /// Writes a part of a fetched snapshot. After the last part, a job checks the whole file.
     fn receive_snapshot(
         &mut self,
         part: &SnapshotPart,
-        done: &mut dyn FnMut(Completion),
-        jobs: &mut dyn FnMut(Job),
+        on_completion: &mut dyn FnMut(Completion),
+        on_job: &mut dyn FnMut(Job),
     ) -> Result<()> {
         let id = part.id;
-        match Receiving::take(&self.dir, self.receiving.take(), part)? {
+        match Receiving::take(&self.dir, self.fetched_snapshot.take(), part)? {
             Received::Incomplete(receiving) => {
                 let end = receiving.bytes();
-                self.receiving = Some(receiving);
-                done(Completion::SnapshotPartWritten { id, end });
+                self.fetched_snapshot = Some(receiving);
+                on_completion(Completion::SnapshotPartWritten { id, end });
             }
-            Received::Rejected(why) => {
-                let outcome = Err(why);
-                done(Completion::SnapshotReceived { id, outcome });
+            Received::Rejected(reason) => {
+                let outcome = Err(reason);
+                on_completion(Completion::SnapshotReceived { id, outcome });
             }
             Received::Complete(received) => {
-                jobs(Job(Work::CheckSnapshot(self.dir.clone(), id, received)));
+                on_job(Job(Work::CheckSnapshot(self.dir.clone(), id, received)));
             }
         }
         Ok(())
     }
 
-    /// Writes the mark when the log below it is durable.
+    /// Advances the commit mark. If the log is not yet durable up to `commit`, the write waits for
+    /// the next fsync: after a crash, a mark beyond the log would look like lost records.
     fn save_commit(&mut self, now: Instant, commit: OffsetAndEpoch) -> Result<()> {
-        if commit.offset > self.durable {
+        if commit.offset > self.durable_end {
             self.pending_commit = Some(commit);
             return Ok(());
         }
-        if commit.offset > self.mark.commit().offset {
-            self.mark.write(commit)?;
-            self.catch_up_soon(now);
+        if commit.offset > self.commit_file.commit().offset {
+            self.commit_file.write(commit)?;
+            self.schedule_deferred_writes(now);
         }
         Ok(())
     }
 
-    /// Refuses to remove committed records.
+    /// Refuses a truncation to `end` that would remove committed records.
     fn check_committed(&self, end: Offset) -> Result<()> {
-        let commit = self.mark.commit().offset;
+        let commit = self.commit_file.commit().offset;
         if end >= commit {
             return Ok(());
         }
-        let sentence = format!(
+        let message = format!(
             "Refusing to truncate the log in {} to offset {end}: everything below offset {commit} \
              is known to be committed. The leader that requested the truncation has lost committed \
              metadata; restore that leader's directory or elect this node.",
             self.dir.display()
         );
-        Err(StorageFault::new(FaultKind::Damaged, &self.dir, sentence))
+        Err(StorageFault::new(FaultKind::Damaged, &self.dir, message))
     }
 }

@@ -1,5 +1,5 @@
-//! Renamed files that are deleted later, so that a copy or a read of the directory can finish. A
-//! start deletes what is left when the process ends.
+//! Files that were renamed to `*.deleted`. They are deleted after a delay, so that a copy or a read
+//! of the directory can finish. If the process ends earlier, the next start deletes them.
 
 use std::path::PathBuf;
 
@@ -8,23 +8,23 @@ use tracing::{info, warn};
 
 use crate::storage::fs::atomic;
 
-/// Files with the time of their deletion.
+/// The retired files, each with the time at which it is to be deleted.
 #[derive(Debug, Default)]
 pub(super) struct RetiredFiles(Vec<(Instant, PathBuf)>);
 
 impl RetiredFiles {
-    /// Deletes the files at this time.
-    pub(super) fn add(&mut self, files: Vec<PathBuf>, at: Instant) {
-        self.0.extend(files.into_iter().map(|file| (at, file)));
+    /// Schedules the deletion of the files for the time `due`.
+    pub(super) fn add(&mut self, files: Vec<PathBuf>, due: Instant) {
+        self.0.extend(files.into_iter().map(|file| (due, file)));
     }
 
     /// The time of the next deletion.
     pub(super) fn next(&self) -> Option<Instant> {
-        self.0.iter().map(|(at, _)| *at).min()
+        self.0.iter().map(|(due, _)| *due).min()
     }
 
     pub(super) fn delete_due(&mut self, now: Instant) {
-        for (_, file) in self.0.extract_if(.., |(at, _)| *at <= now) {
+        for (_, file) in self.0.extract_if(.., |(due, _)| *due <= now) {
             match atomic::remove(&file) {
                 Ok(()) => info!("Deleted {}", file.display()),
                 Err(fault) => warn!("{fault} The next start tries again"),

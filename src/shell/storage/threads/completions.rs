@@ -10,7 +10,8 @@ use crate::storage::store::Job;
 
 type Callback = Box<dyn FnMut(Completion) + Send>;
 
-/// Sends nothing after the last completion.
+/// The callback for completions, shared by the disk's threads. After a failure or the close, it
+/// sends nothing more.
 pub(super) struct Completions(Mutex<Option<Callback>>);
 
 impl fmt::Debug for Completions {
@@ -20,11 +21,11 @@ impl fmt::Debug for Completions {
 }
 
 impl Completions {
-    pub(super) fn new(send: impl FnMut(Completion) + Send + 'static) -> Self {
-        Self(Mutex::new(Some(Box::new(send))))
+    pub(super) fn new(callback: impl FnMut(Completion) + Send + 'static) -> Self {
+        Self(Mutex::new(Some(Box::new(callback))))
     }
 
-    /// Runs the job and sends its completion. False if it failed.
+    /// Runs the job and sends its completion. Returns false if the job failed.
     pub(super) fn run(&self, job: Job) -> bool {
         let Some(completion) = job.run() else {
             return true;
@@ -44,13 +45,13 @@ impl Completions {
     }
 
     pub(super) fn send(&self, completion: Completion) {
-        let mut send = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut callback = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let is_last = matches!(completion, Completion::Failed(_) | Completion::Closed);
-        if let Some(send) = send.as_mut() {
-            send(completion);
+        if let Some(callback) = callback.as_mut() {
+            callback(completion);
         }
         if is_last {
-            *send = None;
+            *callback = None;
         }
     }
 }
@@ -61,8 +62,8 @@ pub(super) struct PanicGuard(pub(super) Arc<Completions>);
 impl Drop for PanicGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let sentence = "A disk thread panicked, which is a bug.".to_owned();
-            self.0.send(Completion::Failed(sentence));
+            let message = "A disk thread panicked, which is a bug.".to_owned();
+            self.0.send(Completion::Failed(message));
         }
     }
 }

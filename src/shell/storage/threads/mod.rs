@@ -1,5 +1,5 @@
-//! The threads that drive a [`Store`]: one writes and syncs in order, one reads, and snapshots get
-//! their own.
+//! The threads that drive a [`Store`]. One writes and fsyncs in the order of the commands, and one
+//! reads. Writing or checking a snapshot gets a thread of its own.
 
 mod completions;
 mod spawn;
@@ -21,14 +21,16 @@ use super::fs::lock::DirLock;
 use super::recovery::OpenOptions;
 use super::store::{Job, JobKind, Reader, Store};
 
-/// Queued commands after which [`Disk::submit`] blocks.
+/// The number of queued commands at which [`Disk::submit`] blocks.
 const COMMANDS_MAX: usize = 4096;
-/// The same for reads: more than the core keeps open.
+/// The number of queued reads at which [`Disk::submit`] blocks. The core never has that many
+/// outstanding.
 const READS_MAX: usize = 1024;
-/// Added to the nice value of the thread that writes a snapshot. On Linux, each thread has its own.
+/// Lowers the priority of the thread that writes a snapshot. On Linux, each thread has its own nice
+/// value.
 const SNAPSHOT_NICE: i32 = 15;
 
-/// The handle of the disk thread.
+/// The handle through which the core's commands reach the disk threads.
 #[derive(Debug)]
 pub struct Disk {
     commands: SyncSender<Command>,
@@ -53,27 +55,30 @@ impl Disk {
         Ok((Self::start(store, on_completion)?, recovered))
     }
 
+    /// Starts the thread that reads and the thread that writes.
     pub(crate) fn start(
         store: Store,
         on_completion: impl FnMut(Completion) + Send + 'static,
     ) -> Result<Self> {
         let dir = store.dir().to_path_buf();
         let completions = Arc::new(Completions::new(on_completion));
-        let (reads, queue) = sync_channel(READS_MAX);
-        let shared = Arc::clone(&completions);
-        let reading = spawn("kraftd-disk-read", &dir, move || {
-            let _guard = PanicGuard(Arc::clone(&shared));
-            while let Ok(Some(job)) = queue.recv()
-                && shared.run(job)
+
+        let (reads, queued_reads) = sync_channel(READS_MAX);
+        let read_completions = Arc::clone(&completions);
+        let read_thread = spawn("kraftd-disk-read", &dir, move || {
+            let _guard = PanicGuard(Arc::clone(&read_completions));
+            while let Ok(Some(job)) = queued_reads.recv()
+                && read_completions.run(job)
             {}
         })?;
+
         let reader = store.reader();
         let writer = Writer {
             started: clock(),
             completions,
-            reading: Some((reads.clone(), JoinOnDrop::new(reading))),
-            snapshot: None,
-            received: None,
+            read_thread: Some((reads.clone(), JoinOnDrop::new(read_thread))),
+            snapshot_thread: None,
+            check_thread: None,
             store,
         };
         let (commands, receiver) = sync_channel(COMMANDS_MAX);
@@ -86,8 +91,8 @@ impl Disk {
         })
     }
 
-    /// Submits a command. Blocks when very many are queued. Commands after a failure or a close are
-    /// dropped.
+    /// Submits a command, and blocks if its queue is full. Reads bypass the queue of writes.
+    /// Commands after a failure or a close are dropped.
     pub fn submit(&self, command: Command) {
         match self.reader.job(&command) {
             Some(job) => drop(self.reads.send(Some(job))),
@@ -95,13 +100,13 @@ impl Disk {
         }
     }
 
-    /// Waits until the threads ended after [`Command::Close`].
+    /// Waits until the threads have ended after [`Command::Close`].
     pub fn join(self) {
         drop(self.thread.join());
     }
 }
 
-/// The clock for syncs and deletions.
+/// The clock that times the periodic fsync of the commit mark and the deletion of retired files.
 #[expect(
     clippy::disallowed_methods,
     reason = "the disk thread paces its own syncs, and no decision of the core depends on it"
@@ -110,18 +115,19 @@ fn clock() -> std::time::Instant {
     std::time::Instant::now()
 }
 
-/// The disk thread.
+/// The state of the thread that writes to the disk.
 #[derive(Debug)]
 struct Writer {
     started: std::time::Instant,
     completions: Arc<Completions>,
-    /// `None` in the queue ends the thread.
-    reading: Option<(SyncSender<Option<Job>>, JoinOnDrop)>,
-    /// Writes a snapshot of this node.
-    snapshot: Option<JoinOnDrop>,
-    /// Checks a fetched snapshot.
-    received: Option<JoinOnDrop>,
-    /// Dropped last, so that no thread writes to a directory that is no longer locked.
+    /// The queue and the handle of the thread that reads. Sending `None` ends that thread.
+    read_thread: Option<(SyncSender<Option<Job>>, JoinOnDrop)>,
+    /// The thread that writes a snapshot of this node's metadata.
+    snapshot_thread: Option<JoinOnDrop>,
+    /// The thread that checks a fetched snapshot.
+    check_thread: Option<JoinOnDrop>,
+    /// The last field, and so dropped last: no thread may write to the directory once it is
+    /// unlocked.
     store: Store,
 }
 
@@ -138,7 +144,8 @@ impl Writer {
         let _guard = PanicGuard(Arc::clone(&completions));
         match self.serve_all(commands) {
             Ok(true) => {
-                // Release the locks first: the receiver may open the directory again.
+                // Release the locks before reporting the close: the receiver may open the directory
+                // again.
                 drop(self);
                 completions.send(Completion::Closed);
             }
@@ -151,11 +158,16 @@ impl Writer {
         Instant(u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX))
     }
 
-    /// Returns true after a close, false when the handle was dropped.
+    /// Executes commands until the end. Returns true after [`Command::Close`], and false if the
+    /// [`Disk`] was dropped.
     fn serve_all(&mut self, commands: &Receiver<Command>) -> Result<bool> {
-        let mut next = None;
+        // A group of appends ends with a command that is already taken from the queue.
+        let mut taken_command = None;
         loop {
-            let command = match next.take().map_or_else(|| self.wait(commands), Ok) {
+            let command = match taken_command
+                .take()
+                .map_or_else(|| self.wait_for_command(commands), Ok)
+            {
                 Ok(command) => command,
                 Err(RecvTimeoutError::Timeout) => {
                     self.store.run_due(self.now())?;
@@ -163,14 +175,18 @@ impl Writer {
                 }
                 Err(RecvTimeoutError::Disconnected) => return Ok(false),
             };
+
+            // Reads must end before a close. The check of a fetched snapshot must end before a new
+            // fetch reuses the name of its file.
             let is_close = matches!(command, Command::Close);
             match &command {
                 Command::Close => self.finish_reads(),
-                Command::ReceiveSnapshot(part) if part.position == 0 => self.received = None,
+                Command::ReceiveSnapshot(part) if part.position == 0 => self.check_thread = None,
                 _ => {}
             }
+
             let mut jobs = Vec::new();
-            next = self.store.execute(
+            taken_command = self.store.execute(
                 self.now(),
                 command,
                 &mut || commands.try_recv().ok(),
@@ -180,12 +196,13 @@ impl Writer {
             if is_close {
                 return Ok(true);
             }
+
             for job in jobs {
                 match job.kind() {
                     JobKind::Read => unreachable!("`submit` passes reads to their thread"),
                     JobKind::WriteSnapshot => self.write_snapshot(job),
                     JobKind::CheckSnapshot => {
-                        self.received = Some(self.spawn("kraftd-received", job)?);
+                        self.check_thread = Some(self.spawn_job("kraftd-received", job)?);
                     }
                 }
             }
@@ -193,26 +210,32 @@ impl Writer {
         }
     }
 
-    fn wait(&self, commands: &Receiver<Command>) -> std::result::Result<Command, RecvTimeoutError> {
+    /// Waits for the next command, but no longer than until the store has work due.
+    fn wait_for_command(
+        &self,
+        commands: &Receiver<Command>,
+    ) -> std::result::Result<Command, RecvTimeoutError> {
         match self.store.next_due() {
-            Some(at) => commands.recv_timeout(Duration::from_millis(at.since(self.now()))),
+            Some(due) => commands.recv_timeout(Duration::from_millis(due.since(self.now()))),
             None => commands.recv().map_err(|_| RecvTimeoutError::Disconnected),
         }
     }
 
-    /// Waits for the queued reads.
+    /// Ends the thread that reads, and waits until it has finished the queued reads.
     fn finish_reads(&mut self) {
-        if let Some((reads, _thread)) = self.reading.take() {
+        if let Some((reads, _thread)) = self.read_thread.take() {
             drop(reads.send(None));
         }
     }
 
     /// Writes a snapshot on its own thread: appends and reads do not wait for it.
     fn write_snapshot(&mut self, job: Job) {
-        self.snapshot = None;
+        // This waits for the previous snapshot's thread, which the store has cancelled.
+        self.snapshot_thread = None;
+
         let id = job.writes().unwrap_or_default();
-        match self.spawn("kraftd-snapshot", job) {
-            Ok(thread) => self.snapshot = Some(thread),
+        match self.spawn_job("kraftd-snapshot", job) {
+            Ok(thread) => self.snapshot_thread = Some(thread),
             Err(fault) => self.completions.send(Completion::SnapshotNotWritten {
                 id,
                 reason: fault.sentence,
@@ -220,12 +243,12 @@ impl Writer {
         }
     }
 
-    fn spawn(&self, name: &str, job: Job) -> Result<JoinOnDrop> {
+    fn spawn_job(&self, name: &str, job: Job) -> Result<JoinOnDrop> {
         let completions = Arc::clone(&self.completions);
         let thread = spawn(name, self.store.dir(), move || {
             let _guard = PanicGuard(Arc::clone(&completions));
             if job.kind() == JobKind::WriteSnapshot {
-                // Requests have priority.
+                // Serving requests has priority over writing a snapshot.
                 let _ = rustix::process::nice(SNAPSHOT_NICE);
             }
             completions.run(job);

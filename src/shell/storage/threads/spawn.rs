@@ -1,4 +1,4 @@
-//! Threads of the disk.
+//! Starts the disk's threads, and joins them when their handles are dropped.
 
 use std::path::Path;
 use std::thread::JoinHandle;
@@ -15,7 +15,7 @@ pub(super) fn spawn(
     thread.spawn(body).context("start the thread for", dir)
 }
 
-/// Dropping this waits for the thread.
+/// The handle of a thread. Dropping it waits for the thread to end.
 #[derive(Debug)]
 pub(super) struct JoinOnDrop(Option<JoinHandle<()>>);
 
