@@ -1,11 +1,11 @@
 //! The `kraftd-commit` file: the commit offset, and the cluster it belongs to.
 //!
-//! Java has neither and ignores the file. Without a durable commit offset, damage at the end of a
-//! log looks like a torn write, and with the cluster id only in `meta.properties` no check finds an
-//! edit there.
+//! The Java controller has no such file and ignores it. Without a durable commit offset, damage at
+//! the end of a log looks like a torn write. And if only `meta.properties` had the cluster id, no
+//! check would notice an edit of that file.
 //!
-//! The offset can be behind the commit offset of the quorum; it is never ahead of what is durable
-//! in the log (`store` ensures that).
+//! The offset can lag behind the commit offset of the quorum, but is never ahead of what is durable
+//! in the local log. `Store::save_commit` ensures that.
 
 use std::path::{Path, PathBuf};
 
@@ -15,20 +15,20 @@ use super::slots;
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use crate::storage::fs::{File, Mode, atomic};
 
-/// Its name in the partition's directory.
+/// The name of the file in the partition's directory.
 pub const COMMIT_FILE: &str = "kraftd-commit";
 
-/// The content of a slot.
+/// The commit offset and the cluster id, as one of the two slots of `kraftd-commit` stores them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CommitMark {
-    /// Counts writes; the slot with the higher number is newer.
+    /// The number of the write. The slot with the higher number is the newer one.
     pub sequence: u64,
     pub cluster_id: String,
-    /// Everything below is committed.
+    /// All records below this offset are committed. The epoch is that of the last such record.
     pub commit: OffsetAndEpoch,
 }
 
-/// The newest valid slot; `None` if there is no file.
+/// Reads the newest valid slot of the file. `None` if the file does not exist.
 ///
 /// # Errors
 /// `Damaged` when no slot is valid.
@@ -38,24 +38,25 @@ pub fn read(path: &Path) -> Result<Option<CommitMark>> {
     };
     let newest = slots.into_iter().max_by_key(|mark| mark.sequence);
     newest.map(Some).ok_or_else(|| {
-        let sentence = format!(
+        let message = format!(
             "{} is damaged: neither of its two slots has a valid checksum. The committed offset is \
              therefore unknown, and lost records would go unnoticed",
             path.display()
         );
-        StorageFault::new(FaultKind::Damaged, path, sentence).with_help(
+        StorageFault::new(FaultKind::Damaged, path, message).with_help(
             "if `kraftd fsck` finds nothing else, delete this file: the next start writes a new \
              one.",
         )
     })
 }
 
-/// The valid slots. A crash can damage one of the two.
+/// Reads all valid slots, since a crash can damage one of the two. `None` if the file does not
+/// exist.
 pub(crate) fn read_slots(path: &Path) -> Result<Option<Vec<CommitMark>>> {
     Ok(slots::read(path, 1)?.map(|slots| slots.iter().filter_map(decode).collect()))
 }
 
-/// The open file, for updates in place.
+/// The open `kraftd-commit`, which is updated in place.
 #[derive(Debug)]
 pub struct CommitFile {
     path: PathBuf,
@@ -64,7 +65,7 @@ pub struct CommitFile {
 }
 
 impl CommitFile {
-    /// Opens the file, which then contains `mark`.
+    /// Opens the file for updates, after replacing it if it does not contain `mark`.
     pub fn open(path: &Path, mark: CommitMark) -> Result<Self> {
         if read(path)?.as_ref() != Some(&mark) {
             atomic::replace(path, &[encode(&mark), encode(&mark)].concat())?;
@@ -81,13 +82,13 @@ impl CommitFile {
         self.mark.commit
     }
 
-    /// Writes `commit` to the older slot; [`Self::sync`] makes it durable.
+    /// Writes `commit` over the older slot. It is durable only after [`Self::sync`].
     pub(crate) fn write(&mut self, commit: OffsetAndEpoch) -> Result<()> {
         self.mark.sequence += 1;
         self.mark.commit = commit;
-        let slot = slots::position(self.mark.sequence);
+        let position = slots::position(self.mark.sequence);
         self.file
-            .write_all_at(&encode(&self.mark), slot)
+            .write_all_at(&encode(&self.mark), position)
             .context("write", &self.path)
     }
 

@@ -1,7 +1,8 @@
-//! The `leader-epoch-checkpoint` file: each epoch with its first offset.
+//! The `leader-epoch-checkpoint` file, which lists each leader epoch with its start offset.
 //!
-//! Java uses it to find where logs diverge. kraftd reads the epochs from the batches and writes the
-//! file for Java; recovery only checks whether the log lost something that is listed here.
+//! The Java controller uses it to find where logs diverge. kraftd reads the epochs from the
+//! batches, and writes the file for that controller. Its recovery only checks whether the log has
+//! lost an epoch that is listed here.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -11,10 +12,10 @@ use kraftd_core::types::{Epoch, Offset};
 use crate::storage::fault::Result;
 use crate::storage::fs::atomic;
 
-/// Its name in the partition's directory.
+/// The name of the file in the partition's directory.
 pub(crate) const EPOCH_CHECKPOINT_FILE: &str = "leader-epoch-checkpoint";
 
-/// The epochs; `None` when the file is missing or its text is invalid.
+/// Reads the epochs with their start offsets. `None` if the file is missing or its text is invalid.
 pub(crate) fn read(path: &Path) -> Result<Option<Vec<(Epoch, Offset)>>> {
     let Some(bytes) = atomic::read_small(path, 64 << 20)? else {
         return Ok(None);
@@ -22,12 +23,14 @@ pub(crate) fn read(path: &Path) -> Result<Option<Vec<(Epoch, Offset)>>> {
     Ok(std::str::from_utf8(&bytes).ok().and_then(parse))
 }
 
+/// Parses the version, the number of entries, and one line for each entry.
 fn parse(text: &str) -> Option<Vec<(Epoch, Offset)>> {
     let mut lines = text.lines();
     if lines.next()?.trim() != "0" {
         return None;
     }
     let count: usize = lines.next()?.trim().parse().ok()?;
+
     let mut epochs = Vec::new();
     for line in lines {
         let (epoch, start) = line.trim().split_once(' ')?;
@@ -36,7 +39,7 @@ fn parse(text: &str) -> Option<Vec<(Epoch, Offset)>> {
     (epochs.len() == count).then_some(epochs)
 }
 
-/// Replaces the file.
+/// Replaces the file durably.
 pub(crate) fn write(path: &Path, epochs: &[(Epoch, Offset)]) -> Result<()> {
     let mut text = format!("0\n{}\n", epochs.len());
     for (epoch, start) in epochs {

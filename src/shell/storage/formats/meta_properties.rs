@@ -13,17 +13,17 @@ use kraftd_core::types::{NodeId, Uuid, quote};
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::fs::{self, atomic};
 
-/// Its name in every log directory.
+/// The name of the file in every log directory.
 pub const META_PROPERTIES_FILE: &str = "meta.properties";
 
-/// The maximum length of a cluster id, in bytes; `format` creates ids of 22. Java accepts any
-/// length, but a slot of `kraftd-commit` must have space for it.
+/// The maximum length of a cluster id, in bytes. `format` creates ids of 22 bytes. The Java
+/// controller accepts any length, but the id must fit into a slot of `kraftd-commit`.
 const CLUSTER_ID_BYTES_MAX: usize = 200;
 
-/// The content of the file.
+/// The content of `meta.properties`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetaProperties {
-    /// 0 or 1; 0 if it is missing.
+    /// The format version, 0 or 1. A file without this property has version 0.
     pub version: u8,
     /// The cluster's id. Kafka compares the text without decoding it.
     pub cluster_id: Option<String>,
@@ -43,15 +43,15 @@ impl MetaProperties {
         }
     }
 
-    /// Reads the file in the directory `dir`, the value of the configuration key `key`; `None` if
-    /// it does not exist.
+    /// Reads the file in the log directory `dir`. `None` if it does not exist. An error names
+    /// `config_name` as the config that points to `dir`.
     ///
     /// # Errors
     /// Those of [`Self::read`], and `Identity` if `dir` is a file.
-    pub(crate) fn of_directory(dir: &Path, key: &str) -> Result<Option<Self>> {
+    pub(crate) fn of_directory(dir: &Path, config_name: &str) -> Result<Option<Self>> {
         if fs::exists(dir) && !fs::is_dir(dir) {
-            let sentence = format!("{key} points to {}, which is a file", dir.display());
-            let fault = StorageFault::new(FaultKind::Identity, dir, sentence);
+            let message = format!("{config_name} points to {}, which is a file", dir.display());
+            let fault = StorageFault::new(FaultKind::Identity, dir, message);
             return Err(fault.with_help("set it to a directory that `kraftd format` formatted."));
         }
         Self::read(&dir.join(META_PROPERTIES_FILE))
@@ -65,44 +65,51 @@ impl MetaProperties {
         let Some(bytes) = atomic::read_small(path, 1 << 20)? else {
             return Ok(None);
         };
-        let mut found = Self {
+
+        let mut properties = Self {
             version: 0,
             cluster_id: None,
             node_id: None,
             directory_id: None,
         };
-        let (mut version, mut broker, mut node, mut directory) = (None, None, None, None);
+        let mut version = None;
+        let mut broker = None;
+        let mut node = None;
+        let mut directory = None;
         PropertiesIter::new(bytes.as_slice())
             .read_into(|key, value| match key.as_str() {
                 "version" => version = Some(value),
-                "cluster.id" => found.cluster_id = Some(value),
+                "cluster.id" => properties.cluster_id = Some(value),
                 "broker.id" => broker = Some(value),
                 "node.id" => node = Some(value),
                 "directory.id" => directory = Some(value),
                 _ => {}
             })
             .map_err(|error| damaged(path, &format!("it is not a properties file ({error})")))?;
-        let texts = [
+
+        let raw_values = [
             ("version", version.as_ref()),
-            ("cluster.id", found.cluster_id.as_ref()),
+            ("cluster.id", properties.cluster_id.as_ref()),
             ("broker.id", broker.as_ref()),
             ("node.id", node.as_ref()),
             ("directory.id", directory.as_ref()),
         ];
-        if let Some(what) = joined(&texts) {
-            return Err(damaged(path, &what));
+        if let Some(problem) = find_joined_lines(&raw_values) {
+            return Err(damaged(path, &problem));
         }
-        if let Some(id) = found.cluster_id.as_ref()
+
+        if let Some(id) = properties.cluster_id.as_ref()
             && id.len() > CLUSTER_ID_BYTES_MAX
         {
-            return Err(too_long(path, id));
+            return Err(cluster_id_too_long(path, id));
         }
-        found.version = match version.as_deref().map(str::trim) {
+
+        properties.version = match version.as_deref().map(str::trim) {
             None | Some("0") => 0,
             Some("1") => 1,
             Some(other) => return Err(unknown_version(path, other)),
         };
-        let (key, id) = match found.version {
+        let (key, id) = match properties.version {
             0 => ("broker.id", broker),
             _ => ("node.id", node),
         };
@@ -111,16 +118,17 @@ impl MetaProperties {
                 .trim()
                 .parse()
                 .map_err(|_| damaged(path, &format!("{key} '{}' is not a number", quote(&id))))?;
-            found.node_id = Some(NodeId(number));
+            properties.node_id = Some(NodeId(number));
         }
+
         if let Some(id) = directory {
             let uuid = parse_base64url(id.trim()).ok_or_else(|| {
-                let what = format!("directory.id '{}' is not a directory id", quote(&id));
-                damaged(path, &what)
+                let problem = format!("directory.id '{}' is not a directory id", quote(&id));
+                damaged(path, &problem)
             })?;
-            found.directory_id = Some(uuid);
+            properties.directory_id = Some(uuid);
         }
-        Ok(Some(found))
+        Ok(Some(properties))
     }
 
     /// Replaces the file durably.
@@ -131,81 +139,88 @@ impl MetaProperties {
     fn encode(&self, date: &str) -> Vec<u8> {
         let mut bytes = format!("#\n#{date}\n").into_bytes();
         let mut writer = PropertiesWriter::new(&mut bytes);
-        let mut put = |key: &str, value: &str| {
+        let mut write_property = |key: &str, value: &str| {
             writer
                 .write(key, value)
                 .expect("writing to a vector cannot fail");
         };
-        put("version", &self.version.to_string());
+
+        write_property("version", &self.version.to_string());
         if let Some(id) = &self.cluster_id {
-            put("cluster.id", id);
+            write_property("cluster.id", id);
         }
         if let Some(id) = self.node_id {
-            let key = ["broker.id", "node.id"][usize::from(self.version.min(1))];
-            put(key, &id.to_string());
+            let key = if self.version == 0 {
+                "broker.id"
+            } else {
+                "node.id"
+            };
+            write_property(key, &id.to_string());
         }
         if let Some(id) = self.directory_id {
-            put("directory.id", &base64url(id));
+            write_property("directory.id", &base64url(id));
         }
         writer.finish().expect("writing to a vector cannot fail");
         bytes
     }
 }
 
-/// Detects a damaged line end: a missing key is in the value of another one.
-fn joined(texts: &[(&str, Option<&String>)]) -> Option<String> {
-    let absent = texts.iter().filter(|(_, text)| text.is_none());
+/// Describes a damaged line end, which shows as a missing property whose name appears in the value
+/// of another one.
+fn find_joined_lines(raw_values: &[(&str, Option<&String>)]) -> Option<String> {
+    let absent = raw_values.iter().filter(|(_, text)| text.is_none());
     absent.into_iter().find_map(|(key, _)| {
-        let inside = format!("{key}=");
-        let (other, text) = texts.iter().find_map(|(other, text)| {
-            let text = text.filter(|text| text.contains(&inside))?;
-            Some((other, text))
+        let assignment = format!("{key}=");
+        let (other_key, text) = raw_values.iter().find_map(|(other_key, text)| {
+            let text = text.filter(|text| text.contains(&assignment))?;
+            Some((other_key, text))
         })?;
         Some(format!(
-            "{other} '{}' has {key} in it: the end of its line is damaged",
+            "{other_key} '{}' has {key} in it: the end of its line is damaged",
             quote(text)
         ))
     })
 }
 
-/// The date as `Properties.store` writes it, in the local time zone.
+/// The current date in the local time zone, as Java's `Properties.store` writes it.
 fn java_date() -> String {
+    // On a simulated file system, the same seed must produce the same bytes.
     if fs::is_mounted() {
-        return "Thu Jan 01 00:00:00 UTC 1970".to_owned(); // A seed repeats every byte.
+        return "Thu Jan 01 00:00:00 UTC 1970".to_owned();
     }
     let now = jiff::Zoned::now();
     now.strftime("%a %b %d %H:%M:%S %Z %Y").to_string()
 }
 
 fn unknown_version(path: &Path, version: &str) -> StorageFault {
-    let sentence = format!(
+    let message = format!(
         "Unknown meta.properties version '{}' in {}: this release supports 0 and 1",
         quote(version),
         path.display()
     );
-    StorageFault::new(FaultKind::Unsupported, path, sentence)
+    StorageFault::new(FaultKind::Unsupported, path, message)
         .with_help("start the release that wrote it, or restore the file from a backup.")
 }
 
-fn too_long(path: &Path, id: &str) -> StorageFault {
-    let sentence = format!(
+fn cluster_id_too_long(path: &Path, id: &str) -> StorageFault {
+    let message = format!(
         "{} has the cluster.id '{}' of {} bytes, and kraftd supports up to {CLUSTER_ID_BYTES_MAX}",
         path.display(),
         quote(id),
         id.len()
     );
-    StorageFault::new(FaultKind::Unsupported, path, sentence).with_help(
+    StorageFault::new(FaultKind::Unsupported, path, message).with_help(
         "restore the file from a backup if it is damaged, otherwise keep the Java controllers for \
          this cluster.",
     )
 }
 
-fn damaged(path: &Path, what: &str) -> StorageFault {
-    let sentence = format!(
-        "{} cannot be used: {what}. It identifies the cluster, the node and the directory",
+fn damaged(path: &Path, problem: &str) -> StorageFault {
+    let message = format!(
+        "{} cannot be used: {problem}. It identifies the cluster, the node and the directory",
         path.display()
     );
-    StorageFault::new(FaultKind::Damaged, path, sentence).with_help("restore it from a backup.")
+    StorageFault::new(FaultKind::Damaged, path, message).with_help("restore it from a backup.")
 }
 
 #[cfg(test)]

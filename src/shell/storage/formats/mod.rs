@@ -1,4 +1,4 @@
-//! The small files of a log directory.
+//! The formats of the small state files in a log directory, one module for each file.
 
 pub mod commit_file;
 pub(super) mod epoch_checkpoint;

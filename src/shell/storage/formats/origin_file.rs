@@ -1,6 +1,7 @@
-//! The `kraftd-origin` file: the run of `move` or `recover` that has written a metadata log.
+//! The `kraftd-origin` file, which identifies the run of `kraftd move` or `kraftd recover` that
+//! created a metadata log.
 //!
-//! It is written once. Java ignores it.
+//! It is written once. The Java controller ignores it.
 
 use std::path::Path;
 
@@ -9,20 +10,21 @@ use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::fs::atomic;
 
-/// Its name in the partition's directory.
+/// The name of the file in the partition's directory.
 pub(crate) const ORIGIN_FILE: &str = "kraftd-origin";
 
-/// Far more than its one line.
+/// The most bytes that are read of the file, far more than its one line has.
 const BYTES_MAX: u64 = 1024;
 
-/// One run of `move` or `recover`.
+/// The run of `kraftd move` or `kraftd recover` that created a metadata log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Run {
     /// The snapshot with which the new log begins.
     pub start: OffsetAndEpoch,
-    /// The last record of the log from which the metadata comes.
+    /// The position of the last record in the old log from which the metadata was taken.
     pub source: OffsetAndEpoch,
-    /// A compared copy had changes that the source lacks.
+    /// Whether another copy of the old log, with which the source was compared, had changes that
+    /// the source lacks.
     pub is_behind: bool,
 }
 
@@ -36,11 +38,14 @@ impl Run {
         let Some(bytes) = atomic::read_small(&path, BYTES_MAX)? else {
             return Ok(None);
         };
+
+        // Encoding the result again also verifies the checksum and the version, which `parse`
+        // skips.
         let run = str::from_utf8(&bytes).ok().and_then(Self::parse);
-        let run = run.filter(|run| run.line().as_bytes() == bytes);
+        let run = run.filter(|run| run.encode().as_bytes() == bytes);
         run.map(Some).ok_or_else(|| {
-            let sentence = format!("{} is damaged", path.display());
-            StorageFault::new(FaultKind::Damaged, &path, sentence).with_help(
+            let message = format!("{} is damaged", path.display());
+            StorageFault::new(FaultKind::Damaged, &path, message).with_help(
                 "copy this node's output folder of `kraftd move` or `kraftd recover` again. If \
                  this node has already run on that data, delete the damaged file instead.",
             )
@@ -49,21 +54,21 @@ impl Run {
 
     fn parse(text: &str) -> Option<Self> {
         let mut words = text.split_whitespace().skip(2);
-        let mut position = || {
+        let mut next_position = || {
             Some(OffsetAndEpoch {
                 offset: Offset(words.next()?.parse().ok()?),
                 epoch: Epoch(words.next()?.parse().ok()?),
             })
         };
         Some(Self {
-            start: position()?,
-            source: position()?,
+            start: next_position()?,
+            source: next_position()?,
             is_behind: text.ends_with(" behind\n"),
         })
     }
 
-    fn line(self) -> String {
-        let (start, source) = (self.start, self.source);
+    fn encode(self) -> String {
+        let Self { start, source, .. } = self;
         let rank = if self.is_behind { "behind" } else { "newest" };
         let text = format!(
             "v1 {} {} {} {} {rank}",
@@ -73,7 +78,7 @@ impl Run {
     }
 
     pub(crate) fn write(self, dir: &Path) -> Result<()> {
-        atomic::replace(&dir.join(ORIGIN_FILE), self.line().as_bytes())
+        atomic::replace(&dir.join(ORIGIN_FILE), self.encode().as_bytes())
     }
 }
 
@@ -86,7 +91,7 @@ mod tests {
         let sample = Path::new("../../fixtures/kraftd/origin-v1");
         let run = Run::read(sample).unwrap().unwrap();
         assert!(run.start.epoch > Epoch::JUMP && run.source.epoch < Epoch::JUMP);
-        let (dir, bytes) = (tempfile::tempdir().unwrap(), run.line().into_bytes());
+        let (dir, bytes) = (tempfile::tempdir().unwrap(), run.encode().into_bytes());
         assert_eq!(Run::read(dir.path()).unwrap(), None);
         for at in 0..bytes.len() {
             let mut flipped = bytes.clone();

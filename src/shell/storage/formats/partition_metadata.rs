@@ -1,4 +1,4 @@
-//! The `partition.metadata` file: the topic of a partition's directory.
+//! The `partition.metadata` file, which has the topic id of a partition's directory.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use kraftd_core::types::{Uuid, quote};
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::fs::atomic;
 
-/// Its name in the partition's directory.
+/// The name of the file in the partition's directory.
 pub(crate) const PARTITION_METADATA_FILE: &str = "partition.metadata";
 
 fn field<'a>(text: &'a str, name: &str) -> Option<&'a str> {
@@ -17,11 +17,15 @@ fn field<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     Some(value.trim())
 }
 
-/// The topic of any partition; `None` if the file is missing or invalid.
+/// Reads the topic id from the `partition.metadata` of any partition. `None` if the file is missing
+/// or invalid.
 pub(crate) fn topic_id(path: &Path) -> Option<Uuid> {
     let bytes = atomic::read_small(path, 4096).ok()??;
     let text = str::from_utf8(&bytes).ok()?;
-    parse_base64url(field(text, "topic_id")?).filter(|_| field(text, "version") == Some("0"))
+    if field(text, "version") != Some("0") {
+        return None;
+    }
+    parse_base64url(field(text, "topic_id")?)
 }
 
 /// Checks that the file names the metadata topic. Returns whether there is a file.
@@ -32,32 +36,35 @@ pub(crate) fn check(path: &Path) -> Result<bool> {
     let Some(bytes) = atomic::read_small(path, 4096)? else {
         return Ok(false);
     };
+
     let text = String::from_utf8_lossy(&bytes);
     let (Some(version), Some(topic)) = (field(&text, "version"), field(&text, "topic_id")) else {
-        let sentence = format!("{} has no version and topic_id", path.display());
-        let fault = StorageFault::new(FaultKind::Damaged, path, sentence);
+        let message = format!("{} has no version and topic_id", path.display());
+        let fault = StorageFault::new(FaultKind::Damaged, path, message);
         return Err(fault.with_help("delete it: the next start writes it."));
     };
+
     if version != "0" {
-        let sentence = format!(
+        let message = format!(
             "{} has version {}, but this release supports 0",
             path.display(),
             quote(version)
         );
-        let fault = StorageFault::new(FaultKind::Unsupported, path, sentence);
+        let fault = StorageFault::new(FaultKind::Unsupported, path, message);
         return Err(fault.with_help(
             "start the release that wrote it. If the file is damaged, delete it: the next start \
              writes a new one.",
         ));
     }
+
     if parse_base64url(topic) != Some(METADATA_TOPIC_ID) {
-        let sentence = format!(
+        let message = format!(
             "{} has the topic id {}, but the metadata topic is {}",
             path.display(),
             quote(topic),
             base64url(METADATA_TOPIC_ID)
         );
-        let fault = StorageFault::new(FaultKind::Identity, path, sentence);
+        let fault = StorageFault::new(FaultKind::Identity, path, message);
         return Err(fault.with_help(
             "if the directory is another topic's, correct metadata.log.dir. If the file is \
              damaged, delete it: the next start writes a new one.",
@@ -66,7 +73,7 @@ pub(crate) fn check(path: &Path) -> Result<bool> {
     Ok(true)
 }
 
-/// Writes the file.
+/// Writes the file durably, with the id of the metadata topic.
 pub(crate) fn write(path: &Path) -> Result<()> {
     let text = format!("version: 0\ntopic_id: {}", base64url(METADATA_TOPIC_ID));
     atomic::replace(path, text.as_bytes())

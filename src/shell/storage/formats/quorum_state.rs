@@ -1,7 +1,8 @@
 //! The `quorum-state` file: epoch, leader and vote, which must be durable before they are sent.
 //!
-//! One line of JSON without a line feed, in the order of Java's fields (KIP-595; version 1 is
-//! KIP-853). Like Java, the reader accepts fields in any order and ignores unknown ones.
+//! The file is one line of JSON without a line feed, with the fields in the order in which the Java
+//! controller writes them (KIP-595; version 1 is KIP-853). Like that controller, kraftd reads the
+//! fields in any order and ignores unknown ones.
 
 use std::path::Path;
 
@@ -13,7 +14,7 @@ use serde_json::{Map, Value, json};
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::fs::atomic;
 
-/// Its name in the partition's directory.
+/// The name of the file in the partition's directory.
 pub const QUORUM_STATE_FILE: &str = "quorum-state";
 
 /// The advice in findings about a lost vote.
@@ -23,7 +24,7 @@ pub(in crate::storage) const LOST_VOTE: &str =
 /// The highest known `data_version`.
 const VERSION_MAX: i64 = 1;
 
-/// The file has some hundred bytes; more are invalid.
+/// The most bytes that are read of the file. A valid one has a few hundred.
 const BYTES_MAX: u64 = 1 << 20;
 
 /// Reads the file; `None` if it does not exist.
@@ -37,25 +38,27 @@ pub fn read(path: &Path) -> Result<Option<QuorumState>> {
     if bytes.is_empty() {
         return Err(damaged(path, "it is empty"));
     }
+
     let value: Value = serde_json::from_slice(&bytes)
         .map_err(|error| damaged(path, &format!("it is not JSON ({error})")))?;
     let Value::Object(fields) = value else {
         return Err(damaged(path, "it is not a JSON object"));
     };
-    let version = integer(path, &fields, "data_version")?;
+
+    let version = i64_field(path, &fields, "data_version")?;
     if !(0..=VERSION_MAX).contains(&version) {
-        let sentence = format!(
+        let message = format!(
             "{} has data_version {version}, but this release supports 0 to {VERSION_MAX}",
             path.display()
         );
-        let fault = StorageFault::new(FaultKind::Unsupported, path, sentence);
+        let fault = StorageFault::new(FaultKind::Unsupported, path, message);
         return Err(fault.with_help("start the release that wrote it."));
     }
     decode(path, &fields, version).map(Some)
 }
 
 fn decode(path: &Path, fields: &Map<String, Value>, version: i64) -> Result<QuorumState> {
-    let epoch = id(path, fields, "leaderEpoch")?;
+    let epoch = i32_field(path, fields, "leaderEpoch")?;
     if epoch < 0 {
         return Err(damaged(path, "leaderEpoch is negative"));
     }
@@ -63,9 +66,10 @@ fn decode(path: &Path, fields: &Map<String, Value>, version: i64) -> Result<Quor
         let what = format!("leaderEpoch is {epoch}, after which no election is possible");
         return Err(damaged(path, &what));
     }
+
     let node = |id: i32| (id >= 0).then_some(NodeId(id));
-    let leader = node(id(path, fields, "leaderId")?);
-    let voted_id = node(id(path, fields, "votedId")?);
+    let leader = node(i32_field(path, fields, "leaderId")?);
+    let voted_id = node(i32_field(path, fields, "votedId")?);
     let directory = match (version, fields.get("votedDirectoryId")) {
         (0, _) | (_, None) => Uuid::nil(),
         (_, Some(value)) => value
@@ -73,6 +77,8 @@ fn decode(path: &Path, fields: &Map<String, Value>, version: i64) -> Result<Quor
             .and_then(parse_base64url)
             .ok_or_else(|| damaged(path, "votedDirectoryId is not a directory id"))?,
     };
+
+    // Only version 0 lists the voters. Since KIP-853 they are in the log.
     let mut voters = Vec::new();
     if let (0, Some(list)) = (version, fields.get("currentVoters")) {
         let list = match list {
@@ -84,9 +90,10 @@ fn decode(path: &Path, fields: &Map<String, Value>, version: i64) -> Result<Quor
             let fields = voter
                 .as_object()
                 .ok_or_else(|| damaged(path, "a voter is not a JSON object"))?;
-            voters.push(NodeId(id(path, fields, "voterId")?));
+            voters.push(NodeId(i32_field(path, fields, "voterId")?));
         }
     }
+
     Ok(QuorumState {
         epoch: Epoch(epoch),
         leader,
@@ -104,10 +111,11 @@ pub fn write(path: &Path, state: &QuorumState) -> Result<()> {
     atomic::replace(path, encode(state).as_bytes())
 }
 
-/// The text of the file.
+/// Encodes the state as JSON: in version 0 for a static quorum, otherwise in version 1.
 pub(crate) fn encode(state: &QuorumState) -> String {
     let leader = state.leader.unwrap_or(NodeId::NONE).0;
     let voted = state.voted.map_or(NodeId::NONE, |key| key.id).0;
+
     let value = if state.kraft_version == 0 {
         let voters: Vec<Value> = state
             .voters
@@ -136,46 +144,48 @@ pub(crate) fn encode(state: &QuorumState) -> String {
     value.to_string()
 }
 
-/// Whether Java or kraftd would write the same values with the same bytes. Before 3.9, format 0 had
-/// the cluster's id.
+/// Whether `text` is exactly what the Java controller or kraftd would write for the values in it.
+/// `clusterId` may have any value, because Kafka filled it in before 3.9.
 pub(crate) fn is_as_written(text: &[u8]) -> bool {
     let value = serde_json::from_slice::<Value>(text).ok();
     let value = value.filter(|value| value.to_string().as_bytes() == text);
     let Some(Value::Object(mut fields)) = value else {
         return false;
     };
+
     let version = fields.get("data_version").and_then(Value::as_i64);
     let Some(Ok(state)) = version.map(|version| decode(Path::new(""), &fields, version)) else {
         return false;
     };
+
     if let Some(id) = fields.get_mut("clusterId") {
         *id = json!("");
     }
     encode(&state) == Value::Object(fields).to_string().as_str()
 }
 
-/// The cluster id in a text of format 0, if there is one. Java ignores it.
+/// The `clusterId` in a file of version 0, unless it is empty. The Java controller ignores it.
 pub(crate) fn named_cluster(text: &[u8]) -> Option<String> {
     let fields: Map<String, Value> = serde_json::from_slice(text).ok()?;
     let id = fields.get("clusterId")?.as_str()?;
     (!id.is_empty()).then(|| id.to_owned())
 }
 
-fn integer(path: &Path, fields: &Map<String, Value>, name: &str) -> Result<i64> {
+fn i64_field(path: &Path, fields: &Map<String, Value>, name: &str) -> Result<i64> {
     fields
         .get(name)
         .and_then(Value::as_i64)
         .ok_or_else(|| damaged(path, &format!("{name} is missing or not a number")))
 }
 
-fn id(path: &Path, fields: &Map<String, Value>, name: &str) -> Result<i32> {
-    i32::try_from(integer(path, fields, name)?)
+fn i32_field(path: &Path, fields: &Map<String, Value>, name: &str) -> Result<i32> {
+    i32::try_from(i64_field(path, fields, name)?)
         .map_err(|_| damaged(path, &format!("{name} is out of range")))
 }
 
-fn damaged(path: &Path, what: &str) -> StorageFault {
-    let sentence = format!("{} cannot be read: {what}", path.display());
-    StorageFault::new(FaultKind::Damaged, path, sentence).with_help(LOST_VOTE)
+fn damaged(path: &Path, problem: &str) -> StorageFault {
+    let message = format!("{} cannot be read: {problem}", path.display());
+    StorageFault::new(FaultKind::Damaged, path, message).with_help(LOST_VOTE)
 }
 
 #[cfg(test)]

@@ -1,10 +1,13 @@
-//! The `kraftd-vote` file: a second copy of `quorum-state`, which start scripts delete, and the
-//! loss that the node is recovering from. Version 2 adds the mark of two histories, version 3 a
-//! mark that stops only this node, and version 4 the voter whose history this node shares. A node
-//! writes the lowest version that can hold its state.
+//! The `kraftd-vote` file. It has a second copy of the election state, because start scripts delete
+//! `quorum-state`, and the loss from which the node is recovering.
 //!
-//! The file contains its own inode number and time of creation, so a start recognizes a copy of the
-//! directory. Each process creates it anew and then updates it in place.
+//! A node writes the lowest version that can hold its state:
+//! * Version 2 adds a conflict between two metadata logs.
+//! * Version 3 adds a conflict that halts only this node.
+//! * Version 4 adds the voter whose metadata log this node shares.
+//!
+//! The file contains its own inode number and creation time, so a start recognizes a copy of the
+//! directory. Each process creates the file anew and then updates it in place.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -19,20 +22,23 @@ use super::slots;
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::{self, File, atomic};
 
-/// Its name in the partition's directory.
+/// The name of the file in the partition's directory.
 pub const VOTE_FILE: &str = "kraftd-vote";
 
-/// An empty file that shows that no other program has voted since. Java, and a kraftd that does not
-/// update `kraftd-vote`, delete files with such a name when they start.
+/// An empty file whose presence shows that no other program has voted since `kraftd-vote` was
+/// written. The Java controller, and a kraftd release that does not update `kraftd-vote`, delete
+/// files with such a name when they start.
 pub(crate) const GUARD_FILE: &str = "00000000000000000000.kraftd-vote.deleted";
 
-/// The content of the file.
+/// What a start reads from `kraftd-vote`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct VoteCopy {
-    /// Without voters and kraft.version. If the file was copied or is damaged, the loss says so.
+    /// The election state, without the voters and `kraft.version`. If the file was copied or is
+    /// damaged, its `loss` says so.
     pub(crate) state: QuorumState,
-    /// Whether the node cannot have voted later.
+    /// Whether the file certainly has the node's last vote.
     pub(crate) is_current: bool,
+    /// Whether no slot of the file can be read.
     pub(crate) is_damaged: bool,
 }
 
@@ -42,63 +48,75 @@ pub(crate) fn read(dir: &Path) -> Result<Option<VoteCopy>> {
     let Some(slots) = slots::read(&path, 4)? else {
         return Ok(None);
     };
-    let own = File::open(&path).and_then(|file| Identity::of(&file, dir));
-    let own = own.context("read", &path)?;
+    let identity = File::open(&path).and_then(|file| Identity::of(&file, dir));
+    let identity = identity.context("read", &path)?;
+
     let newest = slots.iter().max().and_then(|(_, value)| decode(value));
     let is_damaged = newest.is_none();
-    let (identity, mut state) = newest.unwrap_or_default();
-    if !own.matches(identity) {
+    let (stored_identity, mut state) = newest.unwrap_or_default();
+
+    // A copy may be older than the node's last vote and records. A damaged file has no identity, so
+    // it is treated like a copy.
+    if !identity.matches(stored_identity) {
         state.loss = Some(Loss::Copied.after(state.loss));
     }
+
     Ok(Some(VoteCopy {
         state,
-        // An invalid slot may have been the newer one.
+        // Both slots must be valid, because an invalid one may have had a newer vote.
         is_current: slots.len() == 2 && fs::exists(&dir.join(GUARD_FILE)),
         is_damaged,
     }))
 }
 
-/// The open file.
+/// The open `kraftd-vote`, which is updated in place.
 #[derive(Debug)]
 pub struct VoteFile {
     path: PathBuf,
     file: File,
+    /// The encoded [`Identity`] of the file, which each slot repeats.
     identity: String,
     sequence: u64,
 }
 
 impl VoteFile {
-    /// Replaces the file durably.
+    /// Durably replaces the file with a new one that has `state` in both slots.
     pub fn create(dir: &Path, state: &QuorumState) -> Result<Self> {
         let path = dir.join(VOTE_FILE);
         let guard = dir.join(GUARD_FILE);
-        let create_guard = || match fs::exists(&guard) {
-            true => Ok(()),
-            false => File::create(&guard).map(drop).context("create", &guard),
+        let create_guard = || {
+            if fs::exists(&guard) {
+                return Ok(());
+            }
+            File::create(&guard).map(drop).context("create", &guard)
         };
-        // The first file must not appear without its guard: `quorum-state` may not exist yet, and a
-        // start would report a lost vote. An existing file can be outdated, so its guard follows.
+
+        // The first `kraftd-vote` must not appear without its guard: `quorum-state` may not exist
+        // yet, so a start would report a lost vote. An existing file may be outdated, so its guard
+        // is created only after the replacement.
         if !fs::exists(&path) {
             create_guard()?;
             atomic::sync_dir(dir)?;
         }
-        let mut own = String::new();
+
+        let mut identity = String::new();
         let file = atomic::replace_with(&path, |file| {
-            own = Identity::of(file, dir)?.text();
-            file.write_all_at(&encode(0, &own, state).repeat(2), 0)
+            identity = Identity::of(file, dir)?.encode();
+            file.write_all_at(&encode(0, &identity, state).repeat(2), 0)
         })?;
-        // If a crash loses the guard, the next start only trusts the file less.
+
+        // The guard needs no fsync: if a crash loses it, the next start only trusts the file less.
         create_guard()?;
         Ok(Self {
             path,
             file,
-            identity: own,
+            identity,
             sequence: 0,
         })
     }
 
-    /// Updates the file durably. A loss goes to both slots: `quorum-state` does not have it, and
-    /// damage in one slot must not erase it.
+    /// Updates the file durably. A loss or a conflict is written to both slots: `quorum-state` does
+    /// not have it, so damage in one slot must not erase it.
     pub(crate) fn write(&mut self, state: &QuorumState) -> Result<()> {
         if state.loss.is_some() || state.conflict.is_some() {
             self.write_slot(state)?;
@@ -116,41 +134,49 @@ impl VoteFile {
     }
 }
 
-/// What a copy of the file does not keep.
+/// What distinguishes the original `kraftd-vote` from a copy, such as a restored backup.
 struct Identity {
-    /// Checksums of the cluster and node id in `meta.properties`, without and with the directory
-    /// id. Some start scripts create a new directory id each time, so only older releases write
-    /// the second one.
-    ids: [u32; 2],
+    /// Two checksums of the ids in `meta.properties`: of the cluster id and node id, and of those
+    /// with the directory id. Only older releases store the second, because some start scripts
+    /// create a new directory id each time.
+    id_checksums: [u32; 2],
     inode: u64,
-    /// Nanoseconds; 0 if unknown. File systems reuse inode numbers.
-    created: i128,
+    /// The creation time of the file in nanoseconds, or 0 if it is unknown. The inode number alone
+    /// is not enough, because file systems reuse it.
+    created_ns: i128,
 }
 
 impl Identity {
     fn of(file: &File, dir: &Path) -> io::Result<Self> {
         let meta = MetaProperties::read(&dir.with_file_name(META_PROPERTIES_FILE));
-        let ids = meta.ok().flatten().map_or([0; 2], |meta| {
-            let (cluster, node) = (meta.cluster_id.unwrap_or_default(), meta.node_id);
+        let id_checksums = meta.ok().flatten().map_or([0; 2], |meta| {
+            let cluster = meta.cluster_id.unwrap_or_default();
+            let node = meta.node_id.unwrap_or(NodeId::NONE);
             let directory = base64url(meta.directory_id.unwrap_or_default());
-            let short = format!("{cluster} {}", node.unwrap_or(NodeId::NONE));
-            [&short, &format!("{short} {directory}")].map(|it| crc32c::crc32c(it.as_bytes()))
+
+            let without_directory = format!("{cluster} {node}");
+            let with_directory = format!("{without_directory} {directory}");
+            [without_directory, with_directory].map(|ids| crc32c::crc32c(ids.as_bytes()))
         });
         Ok(Self {
-            ids,
+            id_checksums,
             inode: file.metadata()?.inode,
-            created: file.created_ns().unwrap_or(0),
+            created_ns: file.created_ns().unwrap_or(0),
         })
     }
 
-    fn text(&self) -> String {
-        format!("{:08x}:{}:{}", self.ids[0], self.inode, self.created)
+    fn encode(&self) -> String {
+        format!(
+            "{:08x}:{}:{}",
+            self.id_checksums[0], self.inode, self.created_ns
+        )
     }
 
-    /// A stored time of 0 is unknown: the static binary of an older release wrote no other.
+    /// Whether `stored` is the encoded identity of this file. A stored creation time of 0 matches
+    /// any, because the static binary of an older release always wrote 0.
     fn matches(&self, stored: &str) -> bool {
-        let mut texts = self.ids.iter().flat_map(|ids| {
-            [self.created, 0].map(|created| format!("{ids:08x}:{}:{created}", self.inode))
+        let mut texts = self.id_checksums.iter().flat_map(|checksum| {
+            [self.created_ns, 0].map(|created| format!("{checksum:08x}:{}:{created}", self.inode))
         });
         texts.any(|text| text == stored)
     }
@@ -165,6 +191,7 @@ fn encode(sequence: u64, identity: &str, state: &QuorumState) -> Vec<u8> {
         Some(Loss::Empty) => "empty".to_owned(),
         Some(Loss::Copied) => "copied".to_owned(),
     };
+
     let value = format!(
         "{identity} {} {} {} {} {loss}",
         state.epoch,
@@ -172,13 +199,18 @@ fn encode(sequence: u64, identity: &str, state: &QuorumState) -> Vec<u8> {
         state.voted.map_or(NodeId::NONE, |key| key.id),
         base64url(state.voted.map_or(Uuid::nil(), |key| key.directory)),
     );
-    let Some(split) = state.conflict else {
+
+    let Some(conflict) = state.conflict else {
         return slots::encode(1, sequence, &value);
     };
-    let ([first, second], kept) = (split.sides, split.kept.unwrap_or(NodeId::NONE));
-    let (epoch, found) = (split.epoch, split.found.0);
-    let value = format!("{value} split {epoch} {found} {first} {second} {kept}");
-    match split.halt_scope {
+    let [first, second] = conflict.sides;
+    let kept = conflict.kept.unwrap_or(NodeId::NONE);
+    let value = format!(
+        "{value} split {} {} {first} {second} {kept}",
+        conflict.epoch, conflict.found.0
+    );
+
+    match conflict.halt_scope {
         HaltScope::Quorum => match state.history_of {
             Some(voter) => slots::encode(4, sequence, &format!("{value} shares {voter}")),
             None => slots::encode(2, sequence, &value),
@@ -188,55 +220,60 @@ fn encode(sequence: u64, identity: &str, state: &QuorumState) -> Vec<u8> {
     }
 }
 
+/// Decodes the value of a slot into the stored identity and the election state.
 fn decode(value: &str) -> Option<(&str, QuorumState)> {
     let words: Vec<&str> = value.split(' ').collect();
-    let [identity, epoch, leader, voted, directory, loss @ ..] = &words[..] else {
+    let [identity, epoch, leader, voted, directory, rest @ ..] = &words[..] else {
         return None;
     };
     let node = |id: i32| (id >= 0).then_some(NodeId(id));
-    let (loss, history_of) = match loss {
+
+    // Each version appended words to those of the loss, so they are taken off from the end.
+    let (rest, history_of) = match rest {
         [rest @ .., "shares", voter] if rest.contains(&"split") => {
             (rest, node(voter.parse().ok()?))
         }
         rest => (rest, None),
     };
-    let (loss, reach) = match loss {
+    let (rest, halt_scope) = match rest {
         [rest @ .., "voter"] if rest.contains(&"split") => (rest, HaltScope::Voter),
         [rest @ .., "undecided"] if rest.contains(&"split") => (rest, HaltScope::Undecided),
         rest => (rest, HaltScope::Quorum),
     };
-    let (loss, split) = match loss {
+    let (loss, conflict) = match rest {
         [loss @ .., "split", epoch, found, first, second, kept] => {
-            let split = HistoryConflict {
+            let conflict = HistoryConflict {
                 kept: node(kept.parse().ok()?),
-                halt_scope: reach,
+                halt_scope,
                 epoch: Epoch(epoch.parse().ok()?),
                 found: Timestamp(found.parse().ok()?),
                 sides: [NodeId(first.parse().ok()?), NodeId(second.parse().ok()?)],
             };
-            (loss, Some(split))
+            (loss, Some(conflict))
         }
         loss => (loss, None),
     };
+
     let loss = match loss {
         ["none"] => None,
         ["vote"] => Some(Loss::Vote),
-        ["records", epoch, end] => {
-            let (epoch, end) = (epoch.parse().ok()?, end.parse().ok()?);
-            Some(Loss::Records(Epoch(epoch), Offset(end)))
-        }
+        ["records", epoch, end] => Some(Loss::Records(
+            Epoch(epoch.parse().ok()?),
+            Offset(end.parse().ok()?),
+        )),
         ["all"] => Some(Loss::VoteAndRecords),
         ["empty"] => Some(Loss::Empty),
         ["copied"] => Some(Loss::Copied),
         _ => return None,
     };
+
     let directory = parse_base64url(directory)?;
     let state = QuorumState {
         epoch: Epoch(epoch.parse().ok()?),
         leader: node(leader.parse().ok()?),
         voted: node(voted.parse().ok()?).map(|id| ReplicaKey { id, directory }),
         loss,
-        conflict: split,
+        conflict,
         history_of,
         ..QuorumState::default()
     };

@@ -1,7 +1,7 @@
 //! The `kraftd-voters` file: the voters that a node knew before a repair shortened its log.
 //!
-//! The rest of the log can name this node as the only voter. The file exists from the repair to the
-//! end of the recovery, and has one control batch with a VotersRecord.
+//! What remains of the log can name this node as the only voter. The file exists from the repair
+//! until the node has recovered. It contains one control batch with a VotersRecord.
 
 use std::path::Path;
 
@@ -13,13 +13,13 @@ use kraftd_core::types::{Epoch, Offset, Timestamp};
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::fs::atomic;
 
-/// Its name in the partition's directory.
+/// The name of the file in the partition's directory.
 pub(crate) const VOTERS_FILE: &str = "kraftd-voters";
 
-/// Enough for thousands of voters.
+/// The most bytes that are read of the file, which is enough for thousands of voters.
 const BYTES_MAX: u64 = 1 << 20;
 
-/// The voters; none if there is no file.
+/// Reads the saved voters. The list is empty if the file does not exist.
 ///
 /// # Errors
 /// `Damaged` unless the file is one valid batch with one VotersRecord.
@@ -27,16 +27,20 @@ pub(crate) fn read(path: &Path) -> Result<Vec<VoterNode>> {
     let Some(bytes) = atomic::read_small(path, BYTES_MAX)? else {
         return Ok(Vec::new());
     };
+
     let size = bytes.len();
     let batch = Batch::parse(bytes.into()).ok();
-    let batch = batch.filter(|it| it.size() == size && it.is_control() && it.verify_crc().is_ok());
-    if let Some([(_, ControlRecord::Voters(voters))]) =
-        batch.and_then(|it| control::fetched(&it).ok()).as_deref()
+    let batch = batch
+        .filter(|batch| batch.size() == size && batch.is_control() && batch.verify_crc().is_ok());
+    if let Some([(_, ControlRecord::Voters(voters))]) = batch
+        .and_then(|batch| control::fetched(&batch).ok())
+        .as_deref()
     {
         return Ok(voters.clone());
     }
+
     Err(
-        fault(path, "is damaged, so the other voters are unknown").with_help(
+        damaged(path, "is damaged, so the other voters are unknown").with_help(
             "list all controllers in controller.quorum.bootstrap.servers, and delete this file.",
         ),
     )
@@ -47,16 +51,17 @@ pub(crate) fn write(path: &Path, voters: &[VoterNode]) -> Result<()> {
     if voters.is_empty() {
         return atomic::remove(path);
     }
+
     let mut batch = BatchBuilder::control(Offset::ZERO, Epoch(0), Timestamp(0));
     let pushed = batch.push_control(&control::to_wire(&ControlRecord::Voters(voters.to_vec())));
-    pushed.map_err(|why| fault(path, &format!("cannot be written: {why}")))?;
+    pushed.map_err(|error| damaged(path, &format!("cannot be written: {error}")))?;
     atomic::replace(path, batch.build().bytes())
 }
 
-fn fault(path: &Path, what: &str) -> StorageFault {
+fn damaged(path: &Path, problem: &str) -> StorageFault {
     StorageFault::new(
         FaultKind::Damaged,
         path,
-        format!("{} {what}", path.display()),
+        format!("{} {problem}", path.display()),
     )
 }

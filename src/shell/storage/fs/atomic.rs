@@ -1,4 +1,5 @@
-//! File operations: atomic replacement, durable names, and reads that only accept regular files.
+//! Crash-safe file operations: atomic replacement, fsyncs of directories, and reads that accept
+//! only regular files.
 
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::path::{Path, PathBuf};
@@ -8,8 +9,8 @@ use super::mounted::{Kind, Mode};
 use super::paths;
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
 
-/// Replaces the file at `path`: write a temporary file, sync it, rename it, sync the directory.
-/// The temporary name ends with `.tmp`, as Java's.
+/// Replaces the file at `path` atomically and durably: writes a temporary file, fsyncs it, renames
+/// it, and fsyncs the directory. As in Kafka, the temporary name ends with `.tmp`.
 ///
 /// # Errors
 /// When any of these fails; the old file is then intact.
@@ -25,22 +26,24 @@ pub(crate) fn replace_with(
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".tmp");
     let temporary = PathBuf::from(temporary);
+
     let mut file =
         File::open_as(&temporary, Mode::Truncate(0o644)).context("create", &temporary)?;
     write(&mut file).context("write", &temporary)?;
     file.sync_all().context("sync", &temporary)?;
+
     paths::rename(&temporary, path).context("rename", &temporary)?;
     sync_parent(path).map(|()| file)
 }
 
-/// Makes the names in `dir` durable.
+/// Fsyncs the directory, which makes the creation, renaming and deletion of its files durable.
 #[track_caller]
 pub(crate) fn sync_dir(dir: &Path) -> Result<()> {
     let file = File::open(dir).context("fsync directory", dir)?;
     file.sync_all().context("fsync directory", dir)
 }
 
-/// Makes the name of `path` durable.
+/// Fsyncs the parent directory of `path`, which makes the file's name durable.
 #[track_caller]
 pub fn sync_parent(path: &Path) -> Result<()> {
     match path.parent() {
@@ -49,23 +52,24 @@ pub fn sync_parent(path: &Path) -> Result<()> {
     }
 }
 
-/// Makes the names in `dir` durable, and those that lead to it on its file system. It skips
-/// directories that cannot be synced at all, such as those that this user may not read.
+/// Fsyncs `dir` and its ancestors on the same file system, so that the whole path is durable. Skips
+/// directories that cannot be fsynced at all, such as those that this user may not read.
 #[track_caller]
 pub(crate) fn sync_path(dir: &Path) -> Result<()> {
     use ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported};
-    let mut device = None;
+    let mut first_device = None;
     for dir in dir.ancestors() {
         let dir = if dir == "" { Path::new(".") } else { dir };
-        let own = match paths::metadata(dir) {
+        let device = match paths::metadata(dir) {
             Err(error) if error.kind() == PermissionDenied => continue,
-            found => found.context("read", dir)?.device,
+            metadata => metadata.context("read", dir)?.device,
         };
-        if *device.get_or_insert(own) != own {
+        if *first_device.get_or_insert(device) != device {
             break;
         }
+
+        // This is no `and_then`, because `#[track_caller]` does not reach into a closure.
         let synced = match File::open(dir) {
-            // In a closure, the sync would lose its caller.
             Ok(opened) => opened.sync_all(),
             Err(error) => Err(error),
         };
@@ -90,27 +94,28 @@ pub fn remove(path: &Path) -> Result<()> {
 /// # Errors
 /// `Damaged` for anything else and for a link without a target.
 pub fn is_file(path: &Path) -> Result<bool> {
-    let found = match paths::metadata(path) {
-        Ok(found) => found.kind,
+    let kind = match paths::metadata(path) {
+        Ok(metadata) => metadata.kind,
         Err(error) if error.kind() == ErrorKind::NotFound => {
             let Some(target) = paths::read_link(path) else {
                 return Ok(false);
             };
-            let sentence = format!("{} is a broken link", path.display());
+            let message = format!("{} is a broken link", path.display());
             let help = format!("restore {}, or mount its file system.", target.display());
-            return Err(StorageFault::new(FaultKind::Damaged, path, sentence).with_help(help));
+            return Err(StorageFault::new(FaultKind::Damaged, path, message).with_help(help));
         }
         Err(error) => return Err(error).context("read", path),
     };
-    let kind = match found {
+
+    let description = match kind {
         Kind::File => return Ok(true),
         Kind::Directory => "a directory",
         Kind::Pipe => "a pipe",
         Kind::Socket => "a socket",
         Kind::Device => "a device",
     };
-    let sentence = format!("{} is {kind} instead of a file", path.display());
-    Err(StorageFault::new(FaultKind::Damaged, path, sentence).with_help("remove or rename it."))
+    let message = format!("{} is {description} instead of a file", path.display());
+    Err(StorageFault::new(FaultKind::Damaged, path, message).with_help("remove or rename it."))
 }
 
 /// Opens a regular file for reading; `None` if it does not exist. See [`is_file`].

@@ -1,4 +1,4 @@
-//! An open file, of the real file system or of a mounted one.
+//! An open file, on the real file system or on a simulated one that a test has mounted.
 
 use std::fs::Permissions;
 use std::io::{self, ErrorKind};
@@ -12,11 +12,13 @@ use rustix::io::Errno;
 
 use super::mounted::{Handle, Metadata, Mode, Space, current};
 
-/// Like `std::fs::File`.
+/// An open file with the operations of `std::fs::File`, which also works on a simulated file
+/// system.
 #[derive(Debug)]
 pub(crate) enum File {
     Real(std::fs::File),
-    /// With the position for [`io::Read`] and [`io::Write`].
+    /// A file of a simulated file system, with the current position for [`io::Read`] and
+    /// [`io::Write`].
     Mounted(Arc<dyn Handle>, u64),
 }
 
@@ -51,7 +53,7 @@ impl File {
         }
     }
 
-    /// The time of creation in nanoseconds, if the file system has it.
+    /// The file's creation time in nanoseconds, if the file system records it.
     pub(crate) fn created_ns(&self) -> Option<i128> {
         match self {
             Self::Real(file) => created_ns(file),
@@ -62,10 +64,12 @@ impl File {
     pub(crate) fn read_exact_at(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
         match self {
             Self::Real(file) => file.read_exact_at(buffer, position),
-            Self::Mounted(file, _) => match file.read_at(buffer, position)? == buffer.len() {
-                true => Ok(()),
-                false => Err(ErrorKind::UnexpectedEof.into()),
-            },
+            Self::Mounted(file, _) => {
+                if file.read_at(buffer, position)? != buffer.len() {
+                    return Err(ErrorKind::UnexpectedEof.into());
+                }
+                Ok(())
+            }
         }
     }
 
@@ -93,19 +97,20 @@ impl File {
         self.sync(std::fs::File::sync_data)
     }
 
-    /// After a failure, Linux keeps the pages in its cache as if they were written. They are
-    /// dropped here: the next start would read them, and its own sync would write nothing.
+    /// Fsyncs the file, and evicts its pages from the page cache if that fails. Linux would keep
+    /// them as if they were written: the next start would read them, and its own fsync would write
+    /// nothing.
     #[track_caller]
-    fn sync(&self, real: fn(&std::fs::File) -> io::Result<()>) -> io::Result<()> {
+    fn sync(&self, sync_real_file: fn(&std::fs::File) -> io::Result<()>) -> io::Result<()> {
         let synced = match self {
-            Self::Real(file) => real(file),
+            Self::Real(file) => sync_real_file(file),
             Self::Mounted(file, _) => file.sync(Location::caller()),
         };
         synced.inspect_err(|_| self.evict(0, 0))
     }
 
-    /// Advises the system to start writing these pages, and to drop those that are written.
-    /// `bytes` 0 means up to the end.
+    /// Advises the kernel to start writing the pages in this range, and to drop those that are
+    /// written from the page cache. A `bytes` of 0 means up to the end of the file.
     pub(crate) fn evict(&self, position: u64, bytes: u64) {
         match self {
             Self::Real(file) => evict(file, position, bytes),
@@ -120,18 +125,19 @@ impl File {
         }
     }
 
-    /// The first position from `position` on that is not in a hole; `None` if the rest is a hole.
+    /// The first position from `position` on that is not in a hole of a sparse file. `None` if the
+    /// rest of the file is a hole.
     pub(crate) fn next_data(&self, position: u64) -> Option<u64> {
         let Self::Real(file) = self else {
             return Some(position);
         };
         match seek(file, SeekFrom::Data(position)) {
             Err(Errno::NXIO) => None,
-            found => Some(found.unwrap_or(position)),
+            result => Some(result.unwrap_or(position)),
         }
     }
 
-    /// The size of its disk, if the file system reports it.
+    /// The total and the free space of the file's disk, if the file system reports them.
     pub(crate) fn space(&self) -> Option<Space> {
         match self {
             Self::Real(file) => {
@@ -157,7 +163,8 @@ impl File {
         }
     }
 
-    /// `path`, the name of this file, for a later removal.
+    /// Pairs `path`, which must be this file's, with its file system, so that the file can be
+    /// deleted later.
     pub(crate) fn name(&self, path: PathBuf) -> Name {
         let owner = match self {
             Self::Real(_) => None,
@@ -197,10 +204,12 @@ impl io::Write for File {
     }
 }
 
-/// A path with its file system. A `Drop` can run while another one is mounted.
+/// The path of a file, with the file system that it is on. A `Drop` needs that to delete the file,
+/// because the thread may have mounted another file system by then.
 #[derive(Debug)]
 pub(crate) struct Name {
     pub(crate) path: PathBuf,
+    /// The open file if it is on a simulated file system, or `None` on the real one.
     owner: Option<Arc<dyn Handle>>,
 }
 
@@ -229,20 +238,20 @@ fn evict(file: &std::fs::File, position: u64, bytes: u64) {
 #[cfg(not(target_os = "linux"))]
 const fn evict(_file: &std::fs::File, _position: u64, _bytes: u64) {}
 
-/// With musl, `Metadata::created` always fails.
+/// Reads the creation time with `statx`, because `Metadata::created` always fails with musl.
 #[cfg(target_os = "linux")]
 fn created_ns(file: &std::fs::File) -> Option<i128> {
     use rustix::fs::{AtFlags, StatxFlags, statx};
 
-    let found = statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::BTIME).ok()?;
-    let time = found.stx_btime;
-    let is_known = found.stx_mask & StatxFlags::BTIME.bits() != 0;
+    let status = statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::BTIME).ok()?;
+    let time = status.stx_btime;
+    let is_known = status.stx_mask & StatxFlags::BTIME.bits() != 0;
     is_known.then(|| i128::from(time.tv_sec) * 1_000_000_000 + i128::from(time.tv_nsec))
 }
 
 #[cfg(not(target_os = "linux"))]
 fn created_ns(file: &std::fs::File) -> Option<i128> {
     let created = file.metadata().ok()?.created().ok()?;
-    let since = created.duration_since(std::time::UNIX_EPOCH).ok()?;
-    since.as_nanos().try_into().ok()
+    let since_epoch = created.duration_since(std::time::UNIX_EPOCH).ok()?;
+    since_epoch.as_nanos().try_into().ok()
 }

@@ -2,8 +2,9 @@
 //!
 //! Java's `FileChannel.lock` is an fcntl lock of the whole file, so this is one too (flock does not
 //! conflict with it). An fcntl lock belongs to the process, not to the descriptor: a second lock in
-//! the same process succeeds, and closing any descriptor of the file releases it. Therefore a table
-//! has the directories that this process locked, and only this module opens the file.
+//! the same process succeeds, and closing any descriptor of the file releases it. Therefore
+//! `LOCKED_DIRS` lists the directories that this process has locked, and only this module opens the
+//! file.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -23,13 +24,15 @@ pub const LOCK_FILE: &str = ".lock";
 
 static LOCKED_DIRS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
-/// The lock of a log directory. Dropping it deletes the lock file, like a clean stop of Java.
+/// The lock of a log directory. Dropping it deletes the lock file, as the Java controller does at a
+/// clean stop.
 #[derive(Debug)]
 pub struct DirLock {
     name: Name,
-    /// The directory without links, as in [`LOCKED_DIRS`]. A mounted file system needs no table.
+    /// The directory's entry in [`LOCKED_DIRS`], with links resolved. `None` on a simulated file
+    /// system, which needs no such entry.
     canonical_dir: Option<PathBuf>,
-    /// The lock lasts until this is closed.
+    /// The open lock file. The lock lasts until it is closed.
     _file: File,
 }
 
@@ -42,11 +45,12 @@ impl DirLock {
         let canonical_dir = (!is_mounted()).then(|| dir.canonicalize()).transpose();
         let canonical_dir = canonical_dir.context("open directory", dir)?;
         if let Some(canonical_dir) = &canonical_dir {
-            let mut table = LOCKED_DIRS.lock().unwrap_or_else(PoisonError::into_inner);
-            if !table.insert(canonical_dir.clone()) {
-                return Err(locked(dir));
+            let mut locked_dirs = LOCKED_DIRS.lock().unwrap_or_else(PoisonError::into_inner);
+            if !locked_dirs.insert(canonical_dir.clone()) {
+                return Err(already_locked(dir));
             }
         }
+
         let path = dir.join(LOCK_FILE);
         match lock_file(dir, &path) {
             Ok(file) => Ok(Self {
@@ -55,7 +59,7 @@ impl DirLock {
                 _file: file,
             }),
             Err(fault) => {
-                release(canonical_dir.as_deref());
+                forget_locked_dir(canonical_dir.as_deref());
                 Err(fault)
             }
         }
@@ -68,12 +72,14 @@ impl DirLock {
 /// # Errors
 /// When the directory cannot be read; `Damaged` when `.lock` is not a file.
 pub fn is_held(dir: &Path) -> Result<bool> {
-    let known = dir.canonicalize().context("open directory", dir)?;
-    // Closing a descriptor of the file would release the lock of this process.
-    let table = LOCKED_DIRS.lock().unwrap_or_else(PoisonError::into_inner);
-    if table.contains(&known) {
+    let canonical_dir = dir.canonicalize().context("open directory", dir)?;
+
+    // Check this process first: opening and closing the lock file would release its lock.
+    let locked_dirs = LOCKED_DIRS.lock().unwrap_or_else(PoisonError::into_inner);
+    if locked_dirs.contains(&canonical_dir) {
         return Ok(true);
     }
+
     let path = dir.join(LOCK_FILE);
     if rustix::fs::access(&path, Access::READ_OK) == Err(Errno::ACCESS) {
         return Ok(true);
@@ -81,56 +87,60 @@ pub fn is_held(dir: &Path) -> Result<bool> {
     let Some(File::Real(file)) = atomic::open_if_present(&path)? else {
         return Ok(false);
     };
-    let whole = Flock::from(FlockType::WriteLock);
-    let holder = fcntl_getlk(&file, &whole).context("read the lock of", &path)?;
+
+    let whole_file = Flock::from(FlockType::WriteLock);
+    let holder = fcntl_getlk(&file, &whole_file).context("read the lock of", &path)?;
     Ok(holder.is_some())
 }
 
 impl Drop for DirLock {
     fn drop(&mut self) {
-        // Deleted while it is still locked, so that it cannot be the file of a later owner. If this
-        // fails, an unlocked file is left, which has no effect.
+        // Delete the file while it is still locked, so that it cannot be that of a later owner. If
+        // the deletion fails, an unlocked file is left, which has no effect.
         drop(self.name.remove());
-        release(self.canonical_dir.as_deref());
+        forget_locked_dir(self.canonical_dir.as_deref());
     }
 }
 
-fn release(canonical_dir: Option<&Path>) {
+fn forget_locked_dir(canonical_dir: Option<&Path>) {
     if let Some(dir) = canonical_dir {
-        let mut table = LOCKED_DIRS.lock().unwrap_or_else(PoisonError::into_inner);
-        table.remove(dir);
+        let mut locked_dirs = LOCKED_DIRS.lock().unwrap_or_else(PoisonError::into_inner);
+        locked_dirs.remove(dir);
     }
 }
 
-/// Opens and locks the file. Repeats that if the previous owner deleted the file in between.
+/// Opens and locks the lock file. Tries again if the previous owner deleted the file between those
+/// two steps.
 fn lock_file(dir: &Path, path: &Path) -> Result<File> {
     loop {
         let file = File::open_as(path, Mode::Keep).context("create", path)?;
         if file.metadata().context("read", path)?.kind != Kind::File {
-            let sentence = format!("{} is not a file", path.display());
-            let fault = StorageFault::new(FaultKind::Damaged, path, sentence);
+            let message = format!("{} is not a file", path.display());
+            let fault = StorageFault::new(FaultKind::Damaged, path, message);
             return Err(fault.with_help("remove it."));
         }
+
         if !file.try_lock().context("lock", path)? {
-            return Err(locked(dir));
+            return Err(already_locked(dir));
         }
-        let ours = file.metadata().context("read", path)?;
+
+        let locked_file = file.metadata().context("read", path)?;
         match paths::metadata(path) {
-            Ok(named) if named.is_same_file(&ours) => return Ok(file),
-            Ok(_) => {} // Deleted or replaced.
+            Ok(file_at_path) if file_at_path.is_same_file(&locked_file) => return Ok(file),
+            Ok(_) => {} // The path leads to a newer lock file.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
             Err(error) => return Err(error).context("read", path),
         }
     }
 }
 
-fn locked(dir: &Path) -> StorageFault {
-    let sentence = format!(
+fn already_locked(dir: &Path) -> StorageFault {
+    let message = format!(
         "Failed to acquire lock on file .lock in {}. A Kafka instance in another process or \
          thread is using this directory; stop that process first.",
         dir.display()
     );
-    StorageFault::new(FaultKind::Locked, dir, sentence)
+    StorageFault::new(FaultKind::Locked, dir, message)
 }
 
 #[cfg(test)]

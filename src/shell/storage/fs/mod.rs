@@ -1,5 +1,5 @@
-//! Operations on the file system. They are those of `std`, unless the thread has mounted another
-//! file system: tests replace the disk with one that loses what was not synced.
+//! Operations on the file system. They are those of `std`, unless the thread has mounted a
+//! simulated file system. Tests do that to get a disk that loses whatever was not fsynced.
 
 pub mod atomic;
 mod file;

@@ -1,4 +1,5 @@
-//! The interface of a file system that takes the place of the real one on one thread.
+//! The interface of a simulated file system, which a test mounts in place of the real one for one
+//! thread.
 
 use std::cell::RefCell;
 use std::fmt::Debug;
@@ -11,44 +12,46 @@ use std::sync::Arc;
 
 use kraftd_core::types::Uuid;
 
-/// Calls with a path, with the meaning and the errors of POSIX. There are no symbolic links and no
-/// permissions.
+/// A simulated file system. Its operations have the meaning and the errors of POSIX, but there are
+/// no symbolic links and no permissions.
 pub trait FileSystem: Debug + Send + Sync {
-    /// A directory can be opened for reading, to sync it.
+    /// Opens a file. A directory can be opened too, for reading, in order to fsync it.
     fn open(&self, path: &Path, mode: Mode) -> io::Result<Arc<dyn Handle>>;
     fn metadata(&self, path: &Path) -> io::Result<Metadata>;
     fn read_dir(&self, dir: &Path) -> io::Result<Vec<String>>;
     fn create_dir(&self, dir: &Path) -> io::Result<()>;
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
-    /// Two names in one directory change places.
+    /// Atomically swaps two entries of one directory.
     fn exchange(&self, one: &Path, other: &Path) -> io::Result<()>;
     fn hard_link(&self, from: &Path, to: &Path) -> io::Result<()>;
     fn remove_file(&self, path: &Path) -> io::Result<()>;
-    /// Takes the place of a random directory id, so that a run can be repeated.
+    /// Returns a directory id in place of a random one, so that a simulation is repeatable.
     fn new_id(&self) -> Uuid;
 }
 
 /// An open file or directory of a [`FileSystem`].
 pub trait Handle: Debug + Send + Sync {
     fn metadata(&self) -> io::Result<Metadata>;
-    /// The time of creation, in nanoseconds.
+    /// The file's creation time, in nanoseconds.
     fn created_ns(&self) -> Option<i128>;
-    /// Reads less than `buffer` only at the end of the file.
+    /// Reads from `position` and returns the number of bytes. It fills `buffer` unless the file
+    /// ends first.
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize>;
     fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()>;
     fn set_len(&self, bytes: u64) -> io::Result<()>;
     /// Makes the content of a file, or the names in a directory, durable.
     fn sync(&self, site: Site) -> io::Result<()>;
-    /// Drops the cached pages that do not wait to be written.
+    /// Drops the file's clean pages from the simulated page cache.
     fn evict(&self);
     fn space(&self) -> Option<Space>;
     /// Locks the file until this handle is closed. False if another handle has locked it.
     fn try_lock(&self) -> io::Result<bool>;
-    /// [`FileSystem::remove_file`] for the process that opened this handle.
+    /// Deletes a file like [`FileSystem::remove_file`], on behalf of the simulated process that
+    /// opened this handle.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
 }
 
-/// The line of the source that requests a sync.
+/// The source line that requests an fsync.
 pub type Site = &'static Location<'static>;
 
 /// How a file is opened.
@@ -65,7 +68,7 @@ pub enum Mode {
     New(u32),
 }
 
-/// What a name leads to.
+/// The type of a file system entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     File,
@@ -91,28 +94,28 @@ impl Metadata {
 }
 
 impl From<std::fs::Metadata> for Metadata {
-    fn from(found: std::fs::Metadata) -> Self {
-        let kind = match found.file_type() {
-            it if it.is_file() => Kind::File,
-            it if it.is_dir() => Kind::Directory,
-            it if it.is_fifo() => Kind::Pipe,
-            it if it.is_socket() => Kind::Socket,
+    fn from(metadata: std::fs::Metadata) -> Self {
+        let kind = match metadata.file_type() {
+            file_type if file_type.is_file() => Kind::File,
+            file_type if file_type.is_dir() => Kind::Directory,
+            file_type if file_type.is_fifo() => Kind::Pipe,
+            file_type if file_type.is_socket() => Kind::Socket,
             _ => Kind::Device,
         };
         Self {
             kind,
-            bytes: found.len(),
-            device: found.dev(),
-            inode: found.ino(),
+            bytes: metadata.len(),
+            device: metadata.dev(),
+            inode: metadata.ino(),
         }
     }
 }
 
-/// The size of a disk, in bytes.
+/// The total and the free space of a disk, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct Space {
     pub total: u64,
-    /// What a process without privileges can use.
+    /// The free bytes that a process without privileges can use.
     pub free: u64,
 }
 
@@ -120,21 +123,21 @@ thread_local! {
     static MOUNTED: RefCell<Option<Arc<dyn FileSystem>>> = const { RefCell::new(None) };
 }
 
-/// Dropping this restores the previous file system of the thread.
+/// The guard of a mounted file system. Dropping it restores the thread's previous file system.
 #[derive(Debug)]
 #[must_use = "the file system is mounted until this is dropped"]
 pub struct Mounted {
     previous: Option<Arc<dyn FileSystem>>,
-    /// It must stay on its thread.
-    _local: PhantomData<*const ()>,
+    /// Makes the guard `!Send`, because it must be dropped on the thread that mounted.
+    _not_send: PhantomData<*const ()>,
 }
 
-/// Makes `storage` use `fs` for all paths on this thread. An open file stays with its file system.
-/// Backups always use the real one.
+/// Makes the storage code use `fs` for all paths on this thread. A file that is already open stays
+/// on its file system. Backups always use the real one.
 pub fn mount(fs: Arc<dyn FileSystem>) -> Mounted {
     Mounted {
         previous: MOUNTED.replace(Some(fs)),
-        _local: PhantomData,
+        _not_send: PhantomData,
     }
 }
 
@@ -152,7 +155,8 @@ pub(crate) fn is_mounted() -> bool {
     MOUNTED.with_borrow(Option::is_some)
 }
 
-/// See [`FileSystem::new_id`]; `None` on the real file system.
+/// A repeatable directory id from the simulated file system ([`FileSystem::new_id`]). `None` on the
+/// real one.
 pub(crate) fn mounted_id() -> Option<Uuid> {
     current().map(|fs| fs.new_id())
 }

@@ -1,4 +1,5 @@
-//! The functions of `std::fs` with a path, on the file system of this thread.
+//! The functions of `std::fs` that take a path, on the real file system or on the simulated one
+//! that this thread has mounted.
 
 use std::fs::{DirBuilder, Permissions};
 use std::io::{self, ErrorKind, Read as _, Write as _};
@@ -19,14 +20,14 @@ pub(crate) fn metadata(path: &Path) -> io::Result<Metadata> {
     }
 }
 
-/// The time of the last write. A mounted file system has none.
+/// The file's modification time. `None` if it is unknown, as always on a simulated file system.
 pub(crate) fn modified(path: &Path) -> Option<Timestamp> {
     if current().is_some() {
         return None;
     }
     let time = std::fs::metadata(path).ok()?.modified().ok()?;
-    let since = time.duration_since(std::time::UNIX_EPOCH).ok()?;
-    since.as_millis().try_into().ok().map(Timestamp)
+    let since_epoch = time.duration_since(std::time::UNIX_EPOCH).ok()?;
+    since_epoch.as_millis().try_into().ok().map(Timestamp)
 }
 
 pub(crate) fn exists(path: &Path) -> bool {
@@ -34,14 +35,14 @@ pub(crate) fn exists(path: &Path) -> bool {
 }
 
 pub(crate) fn is_dir(path: &Path) -> bool {
-    metadata(path).is_ok_and(|found| found.kind == Kind::Directory)
+    metadata(path).is_ok_and(|entry| entry.kind == Kind::Directory)
 }
 
 pub fn is_file(path: &Path) -> bool {
-    metadata(path).is_ok_and(|found| found.kind == Kind::File)
+    metadata(path).is_ok_and(|entry| entry.kind == Kind::File)
 }
 
-/// The target, if `path` is a symbolic link.
+/// The target of the symbolic link at `path`. `None` if it is no link.
 pub(crate) fn read_link(path: &Path) -> Option<PathBuf> {
     match current() {
         None => std::fs::read_link(path).ok(),
@@ -63,9 +64,9 @@ pub(crate) fn read_dir(dir: &Path) -> io::Result<Vec<String>> {
 
 /// Checks that this user may list `dir` and create files in it.
 pub(crate) fn check_writable(dir: &Path) -> io::Result<()> {
-    let all = Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK;
+    let needed_access = Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK;
     match current() {
-        None => Ok(access(dir, all)?),
+        None => Ok(access(dir, needed_access)?),
         Some(fs) => fs.metadata(dir).map(drop),
     }
 }
@@ -77,7 +78,7 @@ pub(crate) fn create_dir(dir: &Path) -> io::Result<()> {
     }
 }
 
-/// Only this user can enter the new directory.
+/// Creates a directory that only this user can enter.
 pub(crate) fn create_private_dir(dir: &Path) -> io::Result<()> {
     match current() {
         None => DirBuilder::new().mode(0o700).create(dir),
@@ -85,9 +86,13 @@ pub(crate) fn create_private_dir(dir: &Path) -> io::Result<()> {
     }
 }
 
-/// The owner and the permissions. A mounted file system has none.
+/// The metadata with the owner and the permissions of `path`. `None` if it is unknown, as always on
+/// a simulated file system.
 pub(crate) fn ownership(path: &Path) -> Option<std::fs::Metadata> {
-    current().is_none().then(|| path.metadata().ok())?
+    if current().is_some() {
+        return None;
+    }
+    path.metadata().ok()
 }
 
 pub(crate) fn set_mode(path: &Path, bits: u32) -> io::Result<()> {
@@ -115,7 +120,7 @@ pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     }
 }
 
-/// Renames a temporary file, unless `to` exists.
+/// Renames a temporary file to `to`. Fails if `to` exists.
 pub(crate) fn persist(from: TempPath, to: &Path) -> io::Result<()> {
     match current() {
         None => Ok(from.persist_noclobber(to)?),
@@ -124,7 +129,7 @@ pub(crate) fn persist(from: TempPath, to: &Path) -> io::Result<()> {
     }
 }
 
-/// Both change places in one step.
+/// Atomically swaps the two paths.
 pub(crate) fn exchange(one: &Path, other: &Path) -> io::Result<()> {
     match current() {
         None => Ok(renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE)?),
