@@ -1,38 +1,43 @@
-//! Which records and snapshots a copy has.
+//! The range of records and the snapshots that an observer's copy of the log has.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 
-/// The default is an empty log at offset 0.
+/// The offsets, epochs and snapshots of a log copy. The default is an empty log at offset 0.
 #[derive(Debug, Default)]
 pub struct Extent {
     start: Offset,
     end: Offset,
-    /// The first offset of each epoch.
+    /// The leader epochs, by their start offsets.
     epochs: BTreeMap<Offset, Epoch>,
     snapshots: BTreeSet<OffsetAndEpoch>,
 }
 
 impl Extent {
-    /// A log whose batches begin at `first`. From 0 on it needs no snapshot, else the oldest one.
+    /// The extent of a log that has no batch yet, and whose first one will begin at `first`. Unless
+    /// that is offset 0, the log starts at the oldest snapshot.
     pub(super) fn new(first: Offset, snapshots: BTreeSet<OffsetAndEpoch>) -> Self {
-        let oldest = snapshots.first().filter(|_| first > Offset::ZERO);
+        let oldest = if first > Offset::ZERO {
+            snapshots.first()
+        } else {
+            None
+        };
         Self {
-            start: oldest.map_or(Offset::ZERO, |it| it.offset),
+            start: oldest.map_or(Offset::ZERO, |id| id.offset),
             end: first,
-            epochs: BTreeMap::from_iter(oldest.map(|it| (it.offset.prev(), it.epoch))),
+            epochs: BTreeMap::from_iter(oldest.map(|id| (id.offset.prev(), id.epoch))),
             snapshots,
         }
     }
 
-    /// The end of the snapshot that the log follows, or 0.
+    /// The log start offset: the end of the snapshot that the log follows, or 0.
     pub const fn start(&self) -> Offset {
         self.start
     }
 
-    /// Exclusive.
+    /// The log end offset, which is exclusive.
     pub const fn end(&self) -> Offset {
         self.end
     }
@@ -42,23 +47,28 @@ impl Extent {
     }
 
     pub fn epoch_at(&self, offset: Offset) -> Option<Epoch> {
-        self.epochs.range(..=offset).next_back().map(|it| *it.1)
+        self.epochs
+            .range(..=offset)
+            .next_back()
+            .map(|(_, epoch)| *epoch)
     }
 
-    /// Whether the log has the record before this end, or once had it.
+    /// Whether the log has the last record that the snapshot `id` covers, or that record lies
+    /// before the log start.
     pub fn has(&self, id: OffsetAndEpoch) -> bool {
         id.offset < self.start
             || (id.offset <= self.end && self.epoch_at(id.offset.prev()) == Some(id.epoch))
     }
 
-    /// The oldest snapshot before which records can be deleted.
+    /// The oldest snapshot after the log start, to which the start can move next.
     pub fn next_start(&self) -> Option<OffsetAndEpoch> {
         let mut snapshots = self.snapshots.iter().copied();
-        snapshots.find(|it| it.offset > self.start)
+        snapshots.find(|id| id.offset > self.start)
     }
 
     pub(super) fn add_batch(&mut self, batch: &Batch) {
-        let (base, epoch) = (batch.base_offset(), batch.epoch());
+        let base = batch.base_offset();
+        let epoch = batch.epoch();
         if self.epoch_at(base) != Some(epoch) {
             self.epochs.insert(base, epoch);
         }
@@ -70,7 +80,7 @@ impl Extent {
     }
 
     pub(super) fn start_at(&mut self, id: OffsetAndEpoch) {
-        self.snapshots.retain(|it| *it >= id);
+        self.snapshots.retain(|kept| *kept >= id);
         self.start = id.offset;
     }
 }

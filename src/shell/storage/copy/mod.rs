@@ -1,7 +1,8 @@
 //! The copy of another node's log, in the directory of an observer.
 //!
-//! Appends are not synced: what a power cut loses is copied again. A truncation is synced, because
-//! a start compares only the last segment with the source, and so could miss records that return.
+//! Appends are not fsynced: whatever a power cut loses is copied again. A truncation is fsynced,
+//! because a start compares only the last segment with the source, and so could miss truncated
+//! records that reappear in an earlier one.
 
 mod extent;
 mod writers;
@@ -22,92 +23,116 @@ use super::named::NamedPath;
 use super::reader::{Cursor, Tail, log_path};
 use super::{listing, snapshot};
 
-/// What the owner of a copy builds from the files, so that a start reads them only once. The
-/// default is that of an empty log.
+/// The state that the owner of a copy builds from its records. It is built while the copy is
+/// opened, so that a start reads the files only once. The default is the state of an empty log.
 pub trait Content: Default {
+    /// Builds the state from the snapshot `id` in `dir`.
     fn of_snapshot(dir: NamedPath<'_>, id: OffsetAndEpoch) -> anyhow::Result<Self>;
-    /// Gets each batch after the snapshot.
+    /// Applies the next batch after the snapshot.
     fn add(&mut self, batch: &Batch);
 }
 
-/// The snapshots that a log can follow, and the bases of the segments.
+/// Lists the snapshots in `dir` from which its log can continue, and the base offsets of its
+/// segments.
 pub fn list(dir: &Path) -> Result<(BTreeSet<OffsetAndEpoch>, BTreeSet<Offset>)> {
-    let mut found = listing::list(dir)?;
-    let first = found.logs.first().map_or(Offset::ZERO, |it| *it);
-    (found.checkpoints).retain(|it| it.offset > Offset::ZERO && it.offset >= first);
-    Ok((found.checkpoints, found.logs))
+    let mut files = listing::list(dir)?;
+    let log_start = files.logs.first().copied().unwrap_or(Offset::ZERO);
+    files
+        .checkpoints
+        .retain(|id| id.offset > Offset::ZERO && id.offset >= log_start);
+    Ok((files.checkpoints, files.logs))
 }
 
-/// The files of a copy. Only this changes them.
+/// An observer's copy of another node's log. Nothing else changes its files.
 #[derive(Debug)]
 pub struct LogCopy {
-    /// The partition's directory.
+    /// The partition's directory that holds the copy.
     dir: PathBuf,
     extent: Extent,
+    /// The last segment, to which batches are appended.
     segment: CopiedSegment,
 }
 
 impl LogCopy {
-    /// Reads the files up to `until` or to the first damage, and deletes everything else. So this
-    /// also truncates a copy, whose content must then be built again anyway.
+    /// Reads the copy up to the offset `until` or to the first damage, and deletes everything after
+    /// that. This is also how a copy is truncated, since its content must then be built again
+    /// anyway.
     pub fn open<C: Content>(dir: &Path, until: Offset) -> Result<(Self, C)> {
         let (mut snapshots, mut segments) = list(dir)?;
-        snapshots.retain(|it| it.offset <= until);
+        snapshots.retain(|id| id.offset <= until);
         let first = segments.first().copied().unwrap_or_default();
+
+        // Start from the newest snapshot, or from the empty state if the log begins at offset 0. If
+        // neither is possible, everything is copied again.
         let loaded = match snapshots.last() {
             Some(id) => C::of_snapshot(dir.into(), *id)
                 .ok()
-                .map(|it| (it, id.offset)),
+                .map(|content| (content, id.offset)),
             None => (first == Offset::ZERO).then(|| (C::default(), first)),
         };
         let Some((mut content, loaded_end)) = loaded else {
             let empty = Self::keep_only(dir, Extent::default(), &BTreeSet::new(), 0)?;
             return Ok((empty, C::default()));
         };
-        let (mut extent, mut tail) = (Extent::new(first, snapshots), Tail::new(dir, first));
-        let (mut last, mut bytes) = (first, 0);
+
+        let mut extent = Extent::new(first, snapshots);
+        let mut tail = Tail::new(dir, first);
+        let mut last_segment = first;
+        let mut last_segment_bytes = 0;
         while extent.end() < until
             && let Some(batches) = tail.read()?
-            && batches.first().map(|it| it.1.base_offset()) == Some(extent.end())
+            && batches.first().map(|(_, batch)| batch.base_offset()) == Some(extent.end())
         {
-            for (position, batch) in batches.iter().filter(|it| it.1.end_offset() <= until) {
-                (last, bytes) = (tail.segment(), position + batch.size() as u64);
+            for (position, batch) in batches
+                .iter()
+                .filter(|(_, batch)| batch.end_offset() <= until)
+            {
+                last_segment = tail.segment();
+                last_segment_bytes = position + batch.size() as u64;
                 extent.add_batch(batch);
                 if batch.end_offset() > loaded_end {
                     content.add(batch);
                 }
             }
         }
+
+        // If the log does not reach the newest snapshot, start again from an older one.
         if extent.end() < loaded_end {
-            // The log does not reach the newest snapshot.
             drop(content);
             return Self::open(dir, extent.end());
         }
-        segments.retain(|it| *it <= last);
-        Ok((Self::keep_only(dir, extent, &segments, bytes)?, content))
+
+        segments.retain(|base| *base <= last_segment);
+        Ok((
+            Self::keep_only(dir, extent, &segments, last_segment_bytes)?,
+            content,
+        ))
     }
 
-    /// Deletes all files but the snapshots of `extent` and `segments`, whose last keeps `bytes`.
+    /// Deletes all files except the snapshots of `extent` and the `segments`, and durably truncates
+    /// the last segment to `last_segment_bytes`.
     fn keep_only(
         dir: &Path,
         extent: Extent,
         segments: &BTreeSet<Offset>,
-        bytes: u64,
+        last_segment_bytes: u64,
     ) -> Result<Self> {
-        let logs = segments.iter().map(|it| log_path(dir, *it));
-        let snapshots = extent.snapshots().iter().map(|it| snapshot::path(dir, *it));
+        let logs = segments.iter().map(|base| log_path(dir, *base));
+        let snapshots = extent.snapshots().iter().map(|id| snapshot::path(dir, *id));
         let kept = BTreeSet::from_iter(logs.chain(snapshots));
-        // The newest first, so that a crash leaves no hole.
+
+        // Delete the newest files first, so that a crash leaves no gap in the log.
         let paths = listing::names(dir)?
             .into_iter()
             .rev()
-            .map(|it| dir.join(it));
+            .map(|name| dir.join(name));
         delete(
             dir,
-            paths.filter(|it| fs::is_file(it) && !kept.contains(it)),
+            paths.filter(|path| fs::is_file(path) && !kept.contains(path)),
         )?;
+
         let base = segments.last().copied().unwrap_or_else(|| extent.end());
-        let segment = CopiedSegment::open(dir, base, bytes)?;
+        let segment = CopiedSegment::open(dir, base, last_segment_bytes)?;
         segment.make_durable()?;
         Ok(Self {
             dir: dir.to_path_buf(),
@@ -125,19 +150,20 @@ impl LogCopy {
         !fs::exists(&self.dir)
     }
 
-    /// The size of all files.
+    /// The total size of the copy's files.
     pub fn bytes(&self) -> u64 {
         let names = fs::read_dir(&self.dir).unwrap_or_default().into_iter();
-        let files = names.flat_map(|it| fs::metadata(&self.dir.join(it)));
-        files.map(|it| it.bytes).sum()
+        let files = names.flat_map(|name| fs::metadata(&self.dir.join(name)));
+        files.map(|file| file.bytes).sum()
     }
 
-    /// When a snapshot was copied, if the file system knows that.
+    /// When the snapshot `id` was copied, if the file system records modification times.
     pub fn copied_at(&self, id: OffsetAndEpoch) -> Option<Timestamp> {
         fs::modified(&snapshot::path(&self.dir, id))
     }
 
-    /// Appends the batch that begins at the end.
+    /// Appends a batch that begins at the log end offset, to a new segment if `begins_segment` is
+    /// set.
     pub fn append(&mut self, batch: &Batch, begins_segment: bool) -> Result<()> {
         if begins_segment {
             self.segment = CopiedSegment::create(&self.dir, batch.base_offset())?;
@@ -151,16 +177,17 @@ impl LogCopy {
     /// records. Returns whether it was added.
     pub fn add_snapshot(&mut self, source: &Path, id: OffsetAndEpoch) -> Result<bool> {
         let is_new = id.offset > self.extent.start() && self.extent.snapshots().last() < Some(&id);
-        let is_added = is_new && self.extent.has(id) && self.fetch(source, id)?;
+        let is_added = is_new && self.extent.has(id) && self.copy_snapshot(source, id)?;
         if is_added {
             self.extent.add_snapshot(id);
         }
         Ok(is_added)
     }
 
-    /// Replaces the log with a snapshot from `source`; `None` if that was deleted meanwhile.
+    /// Replaces the whole copy with the snapshot `id` from the directory `source`. `None` if the
+    /// source has deleted that snapshot meanwhile.
     pub fn restart<C: Content>(&mut self, source: &Path, id: OffsetAndEpoch) -> Result<Option<C>> {
-        if !self.fetch(source, id)? {
+        if !self.copy_snapshot(source, id)? {
             return Ok(None);
         }
 
@@ -173,8 +200,8 @@ impl LogCopy {
             Ok(content) => content,
             Err(error) => {
                 let _ = fs::remove_file(&snapshot::path(&self.dir, id));
-                let sentence = format!("{error:#}");
-                return Err(StorageFault::new(FaultKind::Damaged, source, sentence));
+                let message = format!("{error:#}");
+                return Err(StorageFault::new(FaultKind::Damaged, source, message));
             }
         };
 
@@ -185,37 +212,45 @@ impl LogCopy {
 
     /// Deletes the segments and snapshots that the snapshot `id` replaces.
     pub fn delete_before(&mut self, id: OffsetAndEpoch) -> Result<()> {
-        let (dir, (_, segments)) = (&self.dir, list(&self.dir)?);
-        let mut logs = segments.range(..=id.offset);
-        logs.next_back();
-        delete(dir, logs.map(|it| log_path(dir, *it)))?;
+        let dir = &self.dir;
+        let (_, segments) = list(dir)?;
+
+        // The last segment that starts at or below the snapshot's end can have later records, so it
+        // stays.
+        let mut obsolete = segments.range(..=id.offset);
+        obsolete.next_back();
+        delete(dir, obsolete.map(|base| log_path(dir, *base)))?;
+
         let older = Vec::from_iter(self.extent.snapshots().range(..id).copied());
         self.extent.start_at(id);
-        delete(dir, older.into_iter().map(|it| snapshot::path(dir, it)))
+        delete(dir, older.into_iter().map(|old| snapshot::path(dir, old)))
     }
 
-    /// Returns false if the source has deleted the snapshot meanwhile.
-    fn fetch(&self, source: &Path, id: OffsetAndEpoch) -> Result<bool> {
+    /// Copies the file of the snapshot `id` from the directory `source`. Returns false if the
+    /// source has deleted it meanwhile.
+    fn copy_snapshot(&self, source: &Path, id: OffsetAndEpoch) -> Result<bool> {
         let from = snapshot::path(source, id);
         let file = match File::open(&from) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
             file => file.map_err(cannot("read", &from))?,
         };
-        let mut own = CopiedSnapshot::create(&self.dir, id)?;
-        own.append(file)?;
-        own.finish().map(|()| true)
+
+        let mut copy = CopiedSnapshot::create(&self.dir, id)?;
+        copy.append(file)?;
+        copy.finish().map(|()| true)
     }
 }
 
 fn delete(dir: &Path, mut paths: impl Iterator<Item = PathBuf>) -> Result<()> {
-    let deleted = paths.try_for_each(|it| fs::remove_file(&it));
+    let deleted = paths.try_for_each(|path| fs::remove_file(&path));
     deleted.map_err(cannot("write to", dir))
 }
 
-/// Reads a copy again, beside a source that has the same offsets.
+/// Compares a copy, batch by batch, with a source that has the same offsets.
 #[derive(Debug)]
 pub struct Comparison {
     cursor: Cursor,
+    /// The batches of the copy that are read but not compared yet.
     ahead: VecDeque<Batch>,
 }
 
@@ -227,18 +262,20 @@ impl Comparison {
         }
     }
 
-    /// From where the copy differs from the next batch of the source, if it does.
+    /// Compares the source's next `batch` with the copy. Returns the offset from which they differ,
+    /// if they do.
     pub fn conflict(&mut self, copy: &LogCopy, batch: &Batch) -> Result<Option<Offset>> {
         let base = batch.base_offset();
         if batch.end_offset() <= copy.extent.start() {
             return Ok(None);
         }
+
         if self.ahead.is_empty() {
             self.ahead = self.cursor.read(base, copy.extent.end())?.into();
         }
         Ok(match self.ahead.pop_front() {
-            Some(own) if own.bytes() == batch.bytes() => None,
-            own => Some(own.map_or(base, |it| base.min(it.base_offset()))),
+            Some(copied) if copied.bytes() == batch.bytes() => None,
+            copied => Some(copied.map_or(base, |copied| base.min(copied.base_offset()))),
         })
     }
 }

@@ -13,11 +13,12 @@ use crate::storage::snapshot;
 /// A snapshot is copied in parts of this size.
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// A fault without advice, for a message that goes on. `action` is an infinitive.
+/// Converts an IO error to a storage error without advice, so that the caller can continue the
+/// message. `action` is an infinitive, such as "read".
 pub(super) fn cannot(action: &str, path: &Path) -> impl Fn(io::Error) -> StorageFault {
     move |error| {
-        let sentence = format!("Cannot {action} {}: {error}", path.display());
-        StorageFault::new(StorageFault::io(action, path, &error).kind, path, sentence)
+        let message = format!("Cannot {action} {}: {error}", path.display());
+        StorageFault::new(StorageFault::io(action, path, &error).kind, path, message)
     }
 }
 
@@ -30,15 +31,15 @@ pub struct CopiedSegment {
 }
 
 impl CopiedSegment {
-    /// Begins an empty segment in the partition's directory `dir`.
+    /// Creates an empty segment in the partition's directory `dir`.
     pub fn create(dir: &Path, base: Offset) -> Result<Self> {
         Self::open(dir, base, 0)
     }
 
-    /// Continues a segment after its first `bytes`, and deletes the rest.
+    /// Opens a segment for appends after its first `bytes`, and truncates the rest.
     pub(super) fn open(dir: &Path, base: Offset, bytes: u64) -> Result<Self> {
         let file = File::open_as(&log_path(dir, base), Mode::Keep);
-        let file = file.and_then(|it| it.set_len(bytes).map(|()| it));
+        let file = file.and_then(|file| file.set_len(bytes).map(|()| file));
         Ok(Self {
             file: file.map_err(cannot("write to", dir))?,
             dir: dir.to_path_buf(),
@@ -50,7 +51,8 @@ impl CopiedSegment {
         self.bytes
     }
 
-    /// Appends whole batches, without a sync. It can be repeated after an error.
+    /// Appends whole batches, without an fsync. A failed write is undone, so the call can be
+    /// repeated.
     pub fn append(&mut self, batches: &[u8]) -> Result<()> {
         let written = self.file.write_all_at(batches, self.bytes);
         let written = written.inspect_err(|_| drop(self.file.set_len(self.bytes)));
@@ -59,7 +61,7 @@ impl CopiedSegment {
         Ok(())
     }
 
-    /// Syncs this segment, and all names in its directory.
+    /// Fsyncs this segment and its directory.
     pub fn make_durable(&self) -> Result<()> {
         let synced = self.file.sync_all();
         synced.map_err(cannot("write to", &self.dir))?;
@@ -67,22 +69,27 @@ impl CopiedSegment {
     }
 }
 
-/// A snapshot that gets its name once it is complete. Its content is not checked.
+/// A snapshot that is being copied to a temporary file, and is renamed when it is complete. Its
+/// content is not checked.
 #[derive(Debug)]
 pub struct CopiedSnapshot {
     path: PathBuf,
-    part: Name,
+    temporary: Name,
     file: File,
 }
 
 impl CopiedSnapshot {
-    /// Begins the snapshot `id` in the partition's directory `dir`.
+    /// Creates the temporary file for the snapshot `id` in the partition's directory `dir`.
     pub fn create(dir: &Path, id: OffsetAndEpoch) -> Result<Self> {
         let path = snapshot::path(dir, id);
-        let part = path.with_extension("checkpoint.part");
-        let file = File::create(&part).map_err(cannot("write to", &part))?;
-        let part = file.name(part);
-        Ok(Self { path, part, file })
+        let temporary = path.with_extension("checkpoint.part");
+        let file = File::create(&temporary).map_err(cannot("write to", &temporary))?;
+        let temporary = file.name(temporary);
+        Ok(Self {
+            path,
+            temporary,
+            file,
+        })
     }
 
     pub fn append(&mut self, bytes: impl Read) -> Result<()> {
@@ -90,28 +97,30 @@ impl CopiedSnapshot {
         let copied = io::copy(&mut bytes, &mut self.file);
         copied
             .map(drop)
-            .map_err(cannot("write to", &self.part.path))
+            .map_err(cannot("write to", &self.temporary.path))
     }
 
-    /// After a power cut, the snapshot is complete or missing.
+    /// Fsyncs the file and renames it. After a power cut, the snapshot is either complete or
+    /// missing.
     pub fn finish(self) -> Result<()> {
         self.file
             .sync_all()
-            .map_err(cannot("write to", &self.part.path))?;
+            .map_err(cannot("write to", &self.temporary.path))?;
         self.finish_unsynced()
     }
 
-    /// For a copy that does not outlive its process.
+    /// Renames the file without an fsync, which is enough for a copy that does not outlive its
+    /// process.
     pub fn finish_unsynced(self) -> Result<()> {
-        let renamed = fs::rename(&self.part.path, &self.path);
-        renamed.map_err(cannot("write to", &self.part.path))
+        let renamed = fs::rename(&self.temporary.path, &self.path);
+        renamed.map_err(cannot("write to", &self.temporary.path))
     }
 }
 
-/// An unfinished snapshot must not keep the space that the log needs.
+/// Deletes an unfinished snapshot, which must not keep disk space that the log needs.
 impl Drop for CopiedSnapshot {
     fn drop(&mut self) {
-        // A finished one no longer has this name.
-        let _ = self.part.remove();
+        // A finished snapshot was renamed, so this finds nothing to delete.
+        let _ = self.temporary.remove();
     }
 }

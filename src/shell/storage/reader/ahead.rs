@@ -5,11 +5,12 @@ use std::sync::mpsc::{channel, sync_channel};
 
 use kraftd_common::{Failure, FailureKind};
 
-/// Filled buffers that wait for the consumer.
+/// The most filled buffers that may wait for the consumer.
 const BUFFERS_AHEAD: usize = 2;
 
-/// Passes each buffer from `fill` to `consume`, until `fill` returns false. The buffers return to
-/// `fill`, so that the thread that has allocated their content also frees it.
+/// Runs `fill` on a second thread and passes each filled buffer to `consume`, until `fill` returns
+/// false. Consumed buffers go back to `fill`, so that the thread that allocated their content also
+/// frees it.
 ///
 /// # Errors
 /// The first error in the order of the data: `consume` still gets the buffer of a failed `fill`.
@@ -17,29 +18,33 @@ pub fn read_ahead<T: Default + Send, E: From<Failure> + Send>(
     mut fill: impl FnMut(&mut T) -> Result<bool, E> + Send,
     mut consume: impl FnMut(&T) -> Result<(), E>,
 ) -> Result<(), E> {
-    let (sender, filled) = sync_channel(BUFFERS_AHEAD);
-    let (returns, used) = channel();
-    let read = move || loop {
+    let (filled_sender, filled) = sync_channel(BUFFERS_AHEAD);
+    let (used_sender, used) = channel();
+
+    let fill_buffers = move || loop {
         let mut buffer = used.try_recv().unwrap_or_default();
         let has_more = fill(&mut buffer);
-        if sender.send(buffer).is_err() || !has_more? {
+        if filled_sender.send(buffer).is_err() || !has_more? {
             return Ok(());
         }
     };
+
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().name("kraftd-decode".to_owned());
-        let thread = thread.spawn_scoped(scope, read);
+        let thread = thread.spawn_scoped(scope, fill_buffers);
         let thread = thread.map_err(|error| {
             FailureKind::Invalid.with(format!("Cannot start a thread: {error}"))
         })?;
-        let consumed = filled.into_iter().try_for_each(|buffer| {
+
+        let consume_result = filled.into_iter().try_for_each(|buffer| {
             consume(&buffer)?;
-            // The reader may have ended.
-            let _ = returns.send(buffer);
+            // The send fails if the filling thread has ended, which is no error.
+            let _ = used_sender.send(buffer);
             Ok(())
         });
-        let read = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
-        consumed.and(read)
+
+        let fill_result = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
+        consume_result.and(fill_result)
     })
 }
 

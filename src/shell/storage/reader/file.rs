@@ -8,39 +8,41 @@ use super::scan::{BatchScan, Next};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::{File, atomic};
 
-/// What a file is.
+/// Whether a metadata file is a log segment or a checkpoint, with its place in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     Segment {
-        /// The offset of its first record: from its name, else from its first batch, else 0.
+        /// The base offset. It comes from the file name, or else from the first batch, or else is
+        /// 0.
         base: Offset,
     },
     Checkpoint {
-        /// From its name, else offset 0 and the epoch of its first batch.
+        /// The snapshot id from the file name. If the name has none, it is offset 0 with the epoch
+        /// of the first batch.
         id: OffsetAndEpoch,
     },
 }
 
-/// An open file.
+/// A log segment or checkpoint that is open for reading.
 #[derive(Debug)]
 pub struct MetadataFile {
-    /// Its path when it was opened; it may have been renamed or deleted since. A file of a
-    /// temporary copy has the name of its source here.
+    /// The path at which the file was opened. It may have been renamed or deleted since. For a file
+    /// in a temporary copy, this is the name of its source.
     pub path: PathBuf,
     pub role: Role,
-    /// Its size when it was opened.
+    /// The size of the file when it was opened.
     pub bytes: u64,
     pub(in crate::storage) file: File,
-    /// It is the last segment, and `kraftd-commit` shows how far it was synced at least. Only then
-    /// can one unsynced write explain complete batches after sectors of zeros.
+    /// Whether this is the last segment, and `kraftd-commit` shows how far it was fsynced at least.
+    /// Only then may complete batches after sectors of zeros count as a torn write.
     pub(super) has_commit_mark: bool,
 }
 
 impl MetadataFile {
     /// Opens a segment; `None` if it does not exist.
     pub(in crate::storage) fn segment(path: &Path, base: Option<Offset>) -> Result<Option<Self>> {
-        Self::open(path, |first| Role::Segment {
-            base: base.unwrap_or_else(|| first().offset),
+        Self::open(path, |first_batch| Role::Segment {
+            base: base.unwrap_or_else(|| first_batch().offset),
         })
     }
 
@@ -49,31 +51,34 @@ impl MetadataFile {
         path: &Path,
         id: Option<OffsetAndEpoch>,
     ) -> Result<Option<Self>> {
-        Self::open(path, |first| Role::Checkpoint {
+        Self::open(path, |first_batch| Role::Checkpoint {
             id: id.unwrap_or_else(|| OffsetAndEpoch {
                 offset: Offset::ZERO,
-                ..first()
+                ..first_batch()
             }),
         })
     }
 
-    /// `role` can ask for base offset and epoch of the first batch.
+    /// Opens the file. `choose_role` gets a function that reads the base offset and epoch of the
+    /// first batch, which it needs only if the file name does not have them.
     fn open(
         path: &Path,
-        role: impl FnOnce(&dyn Fn() -> OffsetAndEpoch) -> Role,
+        choose_role: impl FnOnce(&dyn Fn() -> OffsetAndEpoch) -> Role,
     ) -> Result<Option<Self>> {
         let Some(file) = atomic::open_if_present(path)? else {
             return Ok(None);
         };
         let bytes = file.metadata().context("read", path)?.bytes;
-        let first = || match BatchScan::new(&file, 0, bytes).next() {
+
+        let first_batch = || match BatchScan::new(&file, 0, bytes).next() {
             Ok(Next::Batch(_, batch)) => OffsetAndEpoch {
                 offset: batch.base_offset(),
                 epoch: batch.epoch(),
             },
             _ => OffsetAndEpoch::default(),
         };
-        let role = role(&first);
+        let role = choose_role(&first_batch);
+
         Ok(Some(Self {
             path: path.to_path_buf(),
             role,

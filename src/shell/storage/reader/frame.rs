@@ -5,7 +5,7 @@ use kraftd_core::records::batch::Batch;
 use kraftd_core::records::control::ControlRecord;
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 
-/// No log reaches an offset above this, so a name with one is invalid.
+/// The highest valid offset in a checkpoint's file name. No log ever reaches a higher one.
 pub(crate) const OFFSET_MAX: Offset = Offset(i64::MAX >> 1);
 
 /// Why a batch cannot be at its place in a checkpoint.
@@ -26,7 +26,7 @@ pub(crate) enum FrameError {
     SecondHeader,
 }
 
-/// Checks the batches of a checkpoint one after the other.
+/// Checks the structure of a checkpoint (header, footer and epoch), one batch after the other.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Frame {
     id: OffsetAndEpoch,
@@ -48,7 +48,7 @@ impl Frame {
         self.has_footer
     }
 
-    /// Checks the next batch.
+    /// Checks that `batch` may be the next batch of the checkpoint.
     pub(crate) fn check(&mut self, batch: &Batch) -> Result<(), FrameError> {
         if self.id.offset > OFFSET_MAX {
             return Err(FrameError::OffsetTooLarge(self.id.offset));
@@ -72,16 +72,18 @@ impl Frame {
             };
         }
 
-        // Not collected: a small compressed batch can contain millions of records.
-        for (at, record) in batch.records().enumerate() {
+        // The records are not collected, because a small compressed batch can contain millions.
+        for (index, record) in batch.records().enumerate() {
             let control = record.ok().and_then(|record| {
                 ControlRecord::decode(record.key.as_ref(), record.value.as_ref()).ok()
             });
             let is_header = matches!(control, Some(ControlRecord::SnapshotHeader(_)));
-            match (is_first && at == 0, is_header) {
-                (true, false) => return Err(FrameError::MissingHeader),
-                (false, true) => return Err(FrameError::SecondHeader),
-                _ => {}
+            let must_be_header = is_first && index == 0;
+            if must_be_header && !is_header {
+                return Err(FrameError::MissingHeader);
+            }
+            if is_header && !must_be_header {
+                return Err(FrameError::SecondHeader);
             }
             self.has_footer = matches!(control, Some(ControlRecord::SnapshotFooter(_)));
         }

@@ -1,11 +1,13 @@
-//! A read-only view of metadata files: of a directory in use, of a copy, of a single file.
+//! A read-only view of metadata files: those of a directory in use, those of a copy, or a single
+//! file.
 //!
 //! Nothing here changes a file or uses `.lock`. All files are opened together and stay open, so a
 //! process that rolls, renames or deletes segments does not disturb a reader. Bytes that are
 //! appended after the opening are not read.
 //!
-//! [`Source`] has the files, [`Walk`] returns their batches and damage, [`Replay`] the metadata
-//! records that lead to an offset or a time. `recovery` reads the log through them too.
+//! [`Source`] holds the open files. [`Walk`] returns their batches and the damage between them.
+//! [`Replay`] returns the metadata records up to an offset or a time. The recovery at a start reads
+//! the log through them too.
 
 mod ahead;
 mod cursor;

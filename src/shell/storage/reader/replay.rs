@@ -1,5 +1,5 @@
-//! The metadata records that lead to an offset or a time: the newest checkpoint that ends at or
-//! before it, then the log.
+//! Returns the metadata records that rebuild the state at an offset or a time: those of the newest
+//! checkpoint that ends at or before it, then those of the log.
 
 use std::path::PathBuf;
 
@@ -14,24 +14,25 @@ use super::walk::{Damage, Item, LogWalk, Walk};
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::snapshot;
 
-/// How far to replay.
+/// The point in the log up to which a replay goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// Everything that is there.
+    /// Up to the last record in the files.
     Newest,
-    /// Up to this offset, inclusive.
+    /// Up to the record at this offset, inclusive.
     Offset(Offset),
-    /// Up to the last batch of the log with a timestamp at or before this.
+    /// Up to the last batch of the log whose timestamp is at or before this time.
     Time(Timestamp),
 }
 
-/// Which records a replay takes from the log and not from a checkpoint, as far as the log has them.
+/// The records that a replay must take from the log, as far as the log has them. A checkpoint would
+/// give the same state, but not the history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
-    /// Those from this point on.
+    /// All records from this offset or time on.
     Since(Target),
-    /// Those of the last `ms` of the log. To get them, the replay starts at most `extra_records`
-    /// before the newest checkpoint.
+    /// The records of the log's last `ms` milliseconds. To get them, the replay starts at most
+    /// `extra_records` before the newest checkpoint.
     Last { ms: i64, extra_records: i64 },
 }
 
@@ -42,25 +43,31 @@ impl From<Target> for Reach {
 }
 
 impl Reach {
-    /// The base to start with. All of `usable` lead to the target.
-    fn choose<'a>(self, mut usable: Vec<Base<'a>>, log: &Survey) -> Option<Base<'a>> {
+    /// Chooses the newest starting point that precedes the records in reach, or else the oldest
+    /// one. The target can be reached from each of `usable`.
+    fn choose<'a>(
+        self,
+        mut usable: Vec<StartingPoint<'a>>,
+        log: &Survey,
+    ) -> Option<StartingPoint<'a>> {
         let since = match self {
             Self::Since(since) => since,
             Self::Last { ms, extra_records } => {
-                let newest = *usable.iter().max_by_key(|base| base.id())?;
-                usable.retain(|base| newest.first.0 - base.first.0 <= extra_records);
+                let newest = *usable.iter().max_by_key(|point| point.id())?;
+                usable.retain(|point| newest.first.0 - point.first.0 <= extra_records);
                 Target::Time(Timestamp(newest.end_time(log).0.saturating_sub(ms)))
             }
         };
 
-        let early = usable.iter().filter(|base| base.precedes(since));
-        let oldest = usable.iter().min_by_key(|base| base.id());
-        early.max_by_key(|base| base.id()).or(oldest).copied()
+        let early = usable.iter().filter(|point| point.precedes(since));
+        let oldest = usable.iter().min_by_key(|point| point.id());
+        early.max_by_key(|point| point.id()).or(oldest).copied()
     }
 }
 
 impl Source {
-    /// The metadata records that lead to `target`, from the newest checkpoint that helps.
+    /// Returns the metadata records that rebuild the state at `target`, starting from the newest
+    /// checkpoint that allows it.
     pub fn replay(&self, target: Target) -> Result<Replay<'_>> {
         self.replay_since(Target::Newest, target)
     }
@@ -71,137 +78,158 @@ impl Source {
     }
 }
 
-/// One metadata record.
+/// One metadata record of a replay, with its offset and time.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Step {
-    /// The offset to replay it at: its own in the log, the last offset that the checkpoint covers
-    /// for records of a checkpoint.
+    /// The offset at which to replay the record. For a record of a checkpoint, it is the last
+    /// offset that the checkpoint covers.
     pub offset: Offset,
-    /// The time of the batch with that offset.
+    /// The timestamp of the batch that contains that offset.
     pub time: Timestamp,
     pub record: VersionedRecord,
 }
 
-/// A start of the replay, an empty state or a checkpoint, with the run of the log after it.
+/// A state from which a replay can start, the empty one or a checkpoint, with the valid batches
+/// that follow it.
 #[derive(Clone, Copy, Debug)]
-struct Base<'a> {
+struct StartingPoint<'a> {
     /// The checkpoint with its id and the timestamp of the newest record that it covers.
     checkpoint: Option<(&'a MetadataFile, OffsetAndEpoch, Timestamp)>,
-    /// The first and last offset that it leads to, inclusive.
+    /// The lowest offset whose state can be rebuilt from here.
     first: Offset,
+    /// The highest offset whose state can be rebuilt from here.
     last: Offset,
+    /// The index in `Survey::runs` of the valid batches that continue the checkpoint, if the log
+    /// has any.
     run: Option<usize>,
 }
 
-impl Base<'_> {
+impl StartingPoint<'_> {
     fn id(&self) -> Option<OffsetAndEpoch> {
         self.checkpoint.map(|(_, id, _)| id)
     }
 
-    /// Whether its checkpoint has no record from `since` on.
+    /// Whether all records from `since` on come after the checkpoint, and so from the log.
     fn precedes(&self, since: Target) -> bool {
-        self.checkpoint.is_none_or(|(_, id, covers)| match since {
-            Target::Newest => true,
-            Target::Offset(offset) => id.offset <= offset,
-            Target::Time(time) => covers < time,
-        })
+        self.checkpoint
+            .is_none_or(|(_, id, last_timestamp)| match since {
+                Target::Newest => true,
+                Target::Offset(offset) => id.offset <= offset,
+                Target::Time(time) => last_timestamp < time,
+            })
     }
 
-    /// The time of the last batch of its run, or else that of its checkpoint.
+    /// The timestamp of the last valid batch after the checkpoint, or else that of the checkpoint.
     fn end_time(&self, log: &Survey) -> Timestamp {
-        let of_log = self.run.map(|at| log.runs[at].times.1);
-        let of_checkpoint = self.checkpoint.map(|(_, _, covers)| covers);
-        of_log.or(of_checkpoint).unwrap_or_default()
+        let log_time = self.run.map(|index| log.runs[index].last_timestamp);
+        let checkpoint_time = self.checkpoint.map(|(_, _, last_timestamp)| last_timestamp);
+        log_time.or(checkpoint_time).unwrap_or_default()
     }
 
-    /// The first offset after its checkpoint, and the time there.
+    /// The first offset that comes from the log, and the timestamp at that point.
     fn start(&self, log: &Survey) -> Option<(Offset, Timestamp)> {
         match self.checkpoint {
-            Some((_, id, covers)) => Some((id.offset, covers)),
-            None => Some((Offset::ZERO, log.runs[self.run?].times.0)),
+            Some((_, id, last_timestamp)) => Some((id.offset, last_timestamp)),
+            None => Some((Offset::ZERO, log.runs[self.run?].first_timestamp)),
         }
     }
 }
 
-/// All bases. Invalid checkpoints go to `skipped`.
-fn bases<'a>(source: &'a Source, log: &Survey, skipped: &mut Vec<StorageFault>) -> Vec<Base<'a>> {
-    let mut bases = Vec::new();
-    if let Some(at) = log.runs.iter().position(|run| run.first == Offset::ZERO) {
-        bases.push(Base {
+/// All states from which a replay can start. The errors of invalid checkpoints are added to
+/// `skipped`.
+fn starting_points<'a>(
+    source: &'a Source,
+    log: &Survey,
+    skipped: &mut Vec<StorageFault>,
+) -> Vec<StartingPoint<'a>> {
+    let mut starting_points = Vec::new();
+    if let Some(index) = log.runs.iter().position(|run| run.first == Offset::ZERO) {
+        starting_points.push(StartingPoint {
             checkpoint: None,
             first: Offset::ZERO,
-            last: log.runs[at].end.prev(),
-            run: Some(at),
+            last: log.runs[index].end.prev(),
+            run: Some(index),
         });
     }
+
     for file in source.bootstrap.iter().chain(&source.checkpoints) {
         let Role::Checkpoint { id } = file.role else {
             continue;
         };
-        // The first leader writes the bootstrap records into the log, so they are not a base.
+        // The first leader copies the bootstrap records into the log, so a replay does not start
+        // from them.
         if id.offset == Offset::ZERO && source.kind != SourceKind::Checkpoint {
             continue;
         }
-        let covers = match snapshot::verify(file) {
+
+        let last_timestamp = match snapshot::verify(file) {
             Ok(summary) => summary.last_timestamp,
             Err(fault) => {
                 skipped.push(fault);
                 continue;
             }
         };
+
         let run = log
             .runs
             .iter()
             .position(|run| run.first <= id.offset && id.offset <= run.end && !run.is_behind(id));
-        bases.push(Base {
-            checkpoint: Some((file, id, covers)),
+        starting_points.push(StartingPoint {
+            checkpoint: Some((file, id, last_timestamp)),
             first: id.offset.prev(),
-            last: run.map_or(id.offset, |at| log.runs[at].end).prev(),
+            last: run.map_or(id.offset, |index| log.runs[index].end).prev(),
             run,
         });
     }
-    bases
+    starting_points
 }
 
-/// The last offset that a start would know.
-fn newest(bases: &[Base<'_>], log: &Survey) -> Option<Offset> {
+/// The last offset that a node would have after starting on these files. A start drops a log that
+/// is behind a checkpoint.
+fn newest_offset(starting_points: &[StartingPoint<'_>], log: &Survey) -> Option<Offset> {
     let restart = log.runs.last().and_then(|run| {
-        let ahead = bases.iter().filter_map(Base::id);
-        ahead.filter(|id| run.is_behind(*id)).max()
+        let snapshot_ids = starting_points.iter().filter_map(StartingPoint::id);
+        snapshot_ids.filter(|id| run.is_behind(*id)).max()
     });
     match restart {
         Some(id) => Some(id.offset.prev()),
-        None => bases.iter().map(|base| base.last).max(),
+        None => starting_points.iter().map(|point| point.last).max(),
     }
 }
 
-/// The last offset at or before a time: of a batch of the log, or the end of a checkpoint.
-fn at_time(bases: &[Base<'_>], log: &Survey, time: Timestamp) -> Option<Offset> {
-    let ends = bases.iter().filter_map(|base| {
-        let (_, id, covers) = base.checkpoint?;
-        (covers <= time).then(|| id.offset.prev())
+/// The last offset whose timestamp is at or before `time`, in the log or at the end of a
+/// checkpoint.
+fn offset_at_time(
+    starting_points: &[StartingPoint<'_>],
+    log: &Survey,
+    time: Timestamp,
+) -> Option<Offset> {
+    let ends = starting_points.iter().filter_map(|point| {
+        let (_, id, last_timestamp) = point.checkpoint?;
+        (last_timestamp <= time).then(|| id.offset.prev())
     });
     ends.chain(log.at_time).max()
 }
 
-/// The records up to a target, in order. It ends after an error.
+/// An iterator over the metadata records up to a target, in order. It ends after an error.
 #[derive(Debug)]
 pub struct Replay<'a> {
     checkpoint: Option<OffsetAndEpoch>,
+    /// The last offset to replay, inclusive.
     last: Offset,
     end_time: Timestamp,
     oldest: Option<(Offset, Timestamp)>,
     skipped: Vec<StorageFault>,
     damage: Option<Box<Damage>>,
-    bytes: u64,
-    done_bytes: u64,
+    total_bytes: u64,
+    bytes_read: u64,
     newest: Option<(Epoch, Timestamp)>,
-    /// The checkpoint, until it was read.
+    /// The walk over the checkpoint. `None` once all of it was read.
     snapshot: Option<Walk<'a>>,
     log: LogWalk<'a>,
-    /// Batches of the log before the one with this offset are skipped.
-    next: Offset,
-    /// The records of the current batch, with its file and position.
+    /// The next offset to replay from the log. Batches that end before it are skipped.
+    next_offset: Offset,
+    /// The file, the position and the remaining records of the current batch.
     records: Option<(PathBuf, u64, Records)>,
     has_failed: bool,
 }
@@ -214,69 +242,92 @@ impl<'a> Replay<'a> {
         };
         let log = survey(source, time)?;
         let mut skipped = Vec::new();
-        let bases = bases(source, &log, &mut skipped);
-        let wanted = match target {
-            Target::Newest => newest(&bases, &log),
+        let starting_points = starting_points(source, &log, &mut skipped);
+
+        let target_offset = match target {
+            Target::Newest => newest_offset(&starting_points, &log),
             Target::Offset(offset) => Some(offset),
-            Target::Time(time) => at_time(&bases, &log, time),
+            Target::Time(time) => offset_at_time(&starting_points, &log, time),
         };
-        let leads = |it: &&Base<'_>| wanted.is_some_and(|at| it.first <= at && at <= it.last);
-        let oldest = bases.iter().filter(leads).min_by_key(|base| base.id());
-        let base = reach.choose(bases.iter().filter(leads).copied().collect(), &log);
-        let is_empty = bases.is_empty() && log.runs.is_empty() && skipped.is_empty();
-        match (base, wanted) {
-            (Some(base), Some(wanted)) => Ok(Self {
-                oldest: oldest.and_then(|it| it.start(&log)),
-                ..Self::start(source, &log, Some(base), wanted, skipped)
+
+        let reaches_target = |point: &&StartingPoint<'_>| {
+            target_offset.is_some_and(|offset| point.first <= offset && offset <= point.last)
+        };
+        let usable = starting_points.iter().filter(reaches_target);
+        let oldest = usable.clone().min_by_key(|point| point.id());
+        let point = reach.choose(usable.copied().collect(), &log);
+
+        let is_empty = starting_points.is_empty() && log.runs.is_empty() && skipped.is_empty();
+        match (point, target_offset) {
+            (Some(point), Some(target_offset)) => Ok(Self {
+                oldest: oldest.and_then(|oldest| oldest.start(&log)),
+                ..Self::start(source, &log, Some(point), target_offset, skipped)
             }),
+            // Files without any record are no error: their newest state is the empty one.
             _ if target == Target::Newest && is_empty => {
                 Ok(Self::start(source, &log, None, Offset(-1), skipped))
             }
-            _ => Err(not_covered(source, target, &bases, &log, &skipped)),
+            _ => Err(not_covered(
+                source,
+                target,
+                &starting_points,
+                &log,
+                &skipped,
+            )),
         }
     }
 
     fn start(
         source: &'a Source,
         log: &Survey,
-        base: Option<Base<'a>>,
+        point: Option<StartingPoint<'a>>,
         last: Offset,
         skipped: Vec<StorageFault>,
     ) -> Self {
-        let run = base.and_then(|base| base.run).map(|at| &log.runs[at]);
+        // Damage matters only if it directly follows the last replayed record.
+        let run = point
+            .and_then(|point| point.run)
+            .map(|index| &log.runs[index]);
         let damage = match run {
             Some(run) if run.end.prev() == last => run.damage.clone(),
             Some(_) => None,
             None => log.damage.clone(),
         };
-        let checkpoint = base.and_then(|base| base.checkpoint);
-        let next = checkpoint.map_or(Offset::ZERO, |(_, id, _)| id.offset);
-        // From the segment with `next` on.
-        let later = source.segments.partition_point(|it| it.offset() <= next);
-        let segments = match last < next {
-            true => &[][..],
-            false => &source.segments[later.saturating_sub(1)..],
+
+        let checkpoint = point.and_then(|point| point.checkpoint);
+        let next_offset = checkpoint.map_or(Offset::ZERO, |(_, id, _)| id.offset);
+
+        // Read the log from the segment that contains `next_offset`, unless the checkpoint alone
+        // reaches the target.
+        let started_before = source
+            .segments
+            .partition_point(|segment| segment.offset() <= next_offset);
+        let segments = if last < next_offset {
+            &[][..]
+        } else {
+            &source.segments[started_before.saturating_sub(1)..]
         };
         let files = checkpoint.iter().map(|(file, ..)| *file).chain(segments);
+
         Self {
             checkpoint: checkpoint.map(|(_, id, _)| id),
             last,
-            end_time: base.map(|base| base.end_time(log)).unwrap_or_default(),
+            end_time: point.map(|point| point.end_time(log)).unwrap_or_default(),
             oldest: None,
             skipped,
             damage,
-            bytes: files.map(|file| file.bytes).sum(),
-            done_bytes: 0,
-            newest: checkpoint.map(|(_, id, covers)| (id.epoch, covers)),
+            total_bytes: files.map(|file| file.bytes).sum(),
+            bytes_read: 0,
+            newest: checkpoint.map(|(_, id, last_timestamp)| (id.epoch, last_timestamp)),
             snapshot: checkpoint.map(|(file, ..)| Walk::new(std::slice::from_ref(file), None)),
-            log: LogWalk::starting_at(segments, log.after_snapshots.get(&next).copied()),
-            next,
+            log: LogWalk::starting_at(segments, log.after_snapshots.get(&next_offset).copied()),
+            next_offset,
             records: None,
             has_failed: false,
         }
     }
 
-    /// The checkpoint that it starts with.
+    /// The id of the checkpoint from which the replay starts, if any.
     pub const fn checkpoint(&self) -> Option<OffsetAndEpoch> {
         self.checkpoint
     }
@@ -291,22 +342,24 @@ impl<'a> Replay<'a> {
         self.end_time
     }
 
-    /// The first offset from which the log leads to the target, and the time there.
+    /// The oldest offset from which the log could be replayed to the target, and the timestamp at
+    /// that point.
     pub const fn oldest(&self) -> Option<(Offset, Timestamp)> {
         self.oldest
     }
 
-    /// The next batch of the checkpoint; instead of the iterator.
+    /// Returns the next batch of the checkpoint, for a caller that wants whole batches instead of
+    /// the iterator's records.
     pub fn checkpoint_batch(&mut self) -> Result<Option<Batch>> {
-        Ok(self.next_of_checkpoint()?.map(|(_, _, batch)| batch))
+        Ok(self.next_checkpoint_batch()?.map(|(_, _, batch)| batch))
     }
 
-    /// The next batch, which is of the log once [`Self::checkpoint_batch`] has no more.
+    /// Returns the next batch: from the checkpoint while that has more, then from the log.
     pub fn batch(&mut self) -> Result<Option<Batch>> {
         Ok(self.next_batch()?.map(|(_, _, batch)| batch))
     }
 
-    /// The errors of invalid checkpoints.
+    /// The errors of the checkpoints that were skipped because they are invalid.
     pub fn skipped(&self) -> &[StorageFault] {
         &self.skipped
     }
@@ -317,28 +370,28 @@ impl<'a> Replay<'a> {
         self.damage.as_deref()
     }
 
-    /// Bytes to read at most, and bytes read so far.
+    /// The most bytes that the replay has to read, and the bytes that it has read so far.
     pub const fn progress(&self) -> (u64, u64) {
-        (self.bytes, self.done_bytes)
+        (self.total_bytes, self.bytes_read)
     }
 
-    /// Epoch and timestamp of the newest batch so far, at first of the one that the checkpoint
-    /// ends with; `None` before there is one.
+    /// The epoch and timestamp of the last batch that was replayed from the log, or before that, of
+    /// the last batch that the checkpoint covers. `None` if there is neither.
     pub const fn newest(&self) -> Option<(Epoch, Timestamp)> {
         self.newest
     }
 
-    fn next_of_checkpoint(&mut self) -> Result<Option<(PathBuf, u64, Batch)>> {
+    fn next_checkpoint_batch(&mut self) -> Result<Option<(PathBuf, u64, Batch)>> {
         while let Some(walk) = &mut self.snapshot {
             let path = walk.file().path.clone();
             match walk.next().transpose()? {
                 Some(Item::Batch { position, batch }) => {
-                    self.done_bytes += batch.size() as u64;
+                    self.bytes_read += batch.size() as u64;
                     return Ok(Some((path, position, batch)));
                 }
                 Some(Item::Damage(damage)) => {
-                    let sentence = format!("{}; it changed while it was read.", damage.sentence);
-                    return Err(StorageFault::new(FaultKind::Damaged, &path, sentence));
+                    let message = format!("{}; it changed while it was read.", damage.sentence);
+                    return Err(StorageFault::new(FaultKind::Damaged, &path, message));
                 }
                 None => self.snapshot = None,
             }
@@ -346,21 +399,22 @@ impl<'a> Replay<'a> {
         Ok(None)
     }
 
-    /// The next batch with records for the target.
+    /// The next batch to replay, with its file and position.
     fn next_batch(&mut self) -> Result<Option<(PathBuf, u64, Batch)>> {
-        if let Some(next) = self.next_of_checkpoint()? {
+        if let Some(next) = self.next_checkpoint_batch()? {
             return Ok(Some(next));
         }
-        while self.next <= self.last {
+        while self.next_offset <= self.last {
             let Some((file, item)) = self.log.next().transpose()? else {
                 return Ok(None);
             };
             let Item::Batch { position, batch } = item else {
                 continue;
             };
-            self.done_bytes += batch.size() as u64;
-            if batch.base_offset() <= self.next && self.next <= batch.last_offset() {
-                self.next = batch.end_offset();
+
+            self.bytes_read += batch.size() as u64;
+            if batch.base_offset() <= self.next_offset && self.next_offset <= batch.last_offset() {
+                self.next_offset = batch.end_offset();
                 self.newest = Some((batch.epoch(), batch.max_timestamp()));
                 return Ok(Some((file.path.clone(), position, batch)));
             }
@@ -381,22 +435,30 @@ impl<'a> Replay<'a> {
                 }
                 continue;
             };
+
             let Some(record) = records.next() else {
                 self.records = None;
                 continue;
             };
-            // While the checkpoint is read, its records are replayed at its last offset.
-            let id = self.checkpoint.filter(|_| self.snapshot.is_some());
-            let offset = id.map(|id| id.offset.prev());
-            let invalid = |what: String| {
-                let sentence = format!("{}: the batch at byte {position}: {what}.", path.display());
-                StorageFault::new(FaultKind::Unsupported, path, sentence)
+
+            let invalid = |problem: String| {
+                let message = format!(
+                    "{}: the batch at byte {position}: {problem}.",
+                    path.display()
+                );
+                StorageFault::new(FaultKind::Unsupported, path, message)
             };
             let raw = record.map_err(|fault| invalid(fault.to_string()))?;
-            let offset = offset.unwrap_or(raw.offset);
+
+            // The records of a checkpoint are all replayed at the last offset that it covers.
+            let offset = match self.checkpoint {
+                Some(id) if self.snapshot.is_some() => id.offset.prev(),
+                _ => raw.offset,
+            };
             if offset > self.last {
                 continue;
             }
+
             let time = self.newest.map(|(_, time)| time).unwrap_or_default();
             match VersionedRecord::decode(raw.value.as_deref().unwrap_or_default()) {
                 Ok(record) => steps.push(Step {
@@ -427,66 +489,78 @@ impl Iterator for Replay<'_> {
     }
 }
 
-/// The error when nothing leads to the target. It names the offsets that can be replayed to.
+/// The error for a target that the files cannot rebuild. It names the offsets that they can.
 fn not_covered(
     source: &Source,
     target: Target,
-    bases: &[Base<'_>],
+    starting_points: &[StartingPoint<'_>],
     log: &Survey,
     skipped: &[StorageFault],
 ) -> StorageFault {
-    /// First and last offset, and the times of the log between them.
+    /// The first and the last offset of a range, and the timestamps of its first and last batch.
     type Range = (Offset, Offset, Option<(Timestamp, Timestamp)>);
 
+    // Merge the overlapping ranges of offsets that the starting points reach.
     let mut covered: Vec<Range> = Vec::new();
-    let mut sorted: Vec<&Base<'_>> = bases.iter().collect();
-    sorted.sort_by_key(|base| (base.first, base.last));
-    for base in sorted {
-        let times = base.run.map(|at| log.runs[at].times);
+    let mut sorted: Vec<&StartingPoint<'_>> = starting_points.iter().collect();
+    sorted.sort_by_key(|point| (point.first, point.last));
+    for point in sorted {
+        let run = point.run.map(|index| &log.runs[index]);
+        let times = run.map(|run| (run.first_timestamp, run.last_timestamp));
         match covered.last_mut() {
-            Some((_, last, known)) if base.first <= *last => {
-                *last = base.last.max(*last);
-                *known = known.or(times);
+            Some((_, last, known_times)) if point.first <= *last => {
+                *last = point.last.max(*last);
+                *known_times = known_times.or(times);
             }
-            _ => covered.push((base.first, base.last, times)),
+            _ => covered.push((point.first, point.last, times)),
         }
     }
+
     let wanted = match target {
         Target::Newest => "any state".to_owned(),
         Target::Offset(offset) => format!("offset {offset}"),
         Target::Time(time) => format!("the moment {}", format_time(time)),
     };
     let ranges: Vec<String> = covered.into_iter().map(format_range).collect();
-    let mut parts = vec![match ranges.is_empty() {
-        true => "it covers no offset".to_owned(),
-        false => format!("it covers offsets {}", ranges.join(", ")),
-    }];
+    let coverage = if ranges.is_empty() {
+        "it covers no offset".to_owned()
+    } else {
+        format!("it covers offsets {}", ranges.join(", "))
+    };
+
+    // Invalid checkpoints and damage explain why the files cover no more.
+    let mut parts = vec![coverage];
     parts.extend(skipped.iter().map(|fault| fault.what.clone()));
     let damages = log.runs.iter().filter_map(|run| run.damage.as_deref());
     let damages = damages.chain(log.damage.as_deref()).take(3);
     parts.extend(damages.map(|damage| damage.sentence.clone()));
+
     let path = &source.path;
-    let sentence = format!(
+    let message = format!(
         "{} does not cover {wanted}: {}.",
         path.display(),
         parts.join("; ")
     );
-    StorageFault::new(FaultKind::Missing, path, sentence)
+    StorageFault::new(FaultKind::Missing, path, message)
 }
 
 fn format_range((first, last, times): (Offset, Offset, Option<(Timestamp, Timestamp)>)) -> String {
-    let offsets = match first == last {
-        true => first.to_string(),
-        false => format!("{first} to {last}"),
+    let offsets = if first == last {
+        first.to_string()
+    } else {
+        format!("{first} to {last}")
     };
     let Some((begin, end)) = times else {
         return offsets;
     };
-    let (begin, end) = (format_time(begin), format_time(end));
-    format!("{offsets} (batches of the log from {begin} to {end})")
+    format!(
+        "{offsets} (batches of the log from {} to {})",
+        format_time(begin),
+        format_time(end)
+    )
 }
 
-/// ISO-8601, and the number in the files.
+/// Formats a timestamp in ISO 8601, followed by its milliseconds as the files store them.
 fn format_time(time: Timestamp) -> String {
     match jiff::Timestamp::from_millisecond(time.0) {
         Ok(moment) => format!("{moment:.3} ({} ms)", time.0),

@@ -6,8 +6,8 @@
 //! One crash looks like damage: the sectors of one unsynced write reach the disk in any order, so a
 //! complete batch can follow sectors that were never written. Such sectors are all zeros, which a
 //! flipped bit does not cause, and they are near the end. A disk that loses a sector later leaves
-//! the same, and only kraftd's files tell the two apart. So in a log that Java wrote, a complete
-//! batch after invalid bytes always shows damage.
+//! the same, and only kraftd's files tell the two apart. So in a log that the Java controller
+//! wrote, a complete batch after invalid bytes always shows damage.
 
 use std::io;
 use std::ops::Range;
@@ -24,19 +24,20 @@ use kraftd_core::types::Offset;
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::fs::File;
 
-/// Bytes read at a time, unless a batch is larger.
+/// How many bytes are read at a time, unless a batch is larger.
 const WINDOW_BYTES: u64 = 1 << 20;
 
-/// The checksum budget of a search, in bytes. See [`find_batch`].
+/// The most bytes whose checksums a search for the next valid batch computes. See [`find_batch`].
 pub(crate) const SEARCH_BYTES_MAX: u64 = 256 << 20;
 
-/// The least that a disk writes at once. A page of the cache has several.
+/// The smallest unit that a disk writes. A page of the page cache has several sectors.
 const SECTOR_BYTES: u64 = 512;
 
-/// The most that is written between two syncs, so the most that can follow an unwritten sector.
+/// The most bytes that are written between two fsyncs, and so the most that can follow a sector
+/// that a crash left unwritten.
 const UNSYNCED_BYTES_MAX: u64 = 2 * BATCH_BYTES_MAX as u64;
 
-/// The next item in a file.
+/// What a [`BatchScan`] finds at its position.
 #[derive(Debug)]
 pub(crate) enum Next {
     /// A batch with a valid checksum, and its position.
@@ -47,13 +48,13 @@ pub(crate) enum Next {
     Invalid(u64, BatchFault),
 }
 
-/// A walk over `file[position..end]`.
+/// Reads the batches in `file[position..end]` one by one, and verifies their checksums.
 #[derive(Debug)]
 pub(crate) struct BatchScan<'a> {
     file: &'a File,
     position: u64,
     end: u64,
-    /// Bytes that were read already, from `position` on.
+    /// The read buffer: the bytes from `position` on that were already read from the file.
     window: Bytes,
 }
 
@@ -75,26 +76,28 @@ impl<'a> BatchScan<'a> {
     /// Advances by one batch. After `End` or `Invalid` the position does not change.
     pub(crate) fn next(&mut self) -> io::Result<Next> {
         loop {
-            let left = self.end - self.position;
-            if left == 0 {
+            let bytes_left = self.end - self.position;
+            if bytes_left == 0 {
                 return Ok(Next::End);
             }
+
             let needed = match peek(&self.window) {
-                Peek::Batch(_) => return Ok(self.take()),
+                Peek::Batch(_) => return Ok(self.take_batch()),
                 Peek::Garbage(fault) => return Ok(Next::Invalid(self.position, fault)),
                 Peek::Partial { bytes_needed } => bytes_needed as u64,
             };
-            if needed > left {
+
+            if needed > bytes_left {
                 return Ok(Next::Invalid(self.position, BatchFault::Truncated));
             }
-            let bytes = needed.max(WINDOW_BYTES).min(left);
-            self.widen(usize::try_from(bytes).map_err(io::Error::other)?)?;
+            let bytes = needed.max(WINDOW_BYTES).min(bytes_left);
+            self.extend_window(usize::try_from(bytes).map_err(io::Error::other)?)?;
         }
     }
 
     /// Extends the window to `bytes`. Reuses its memory unless a batch still refers to it.
-    fn widen(&mut self, bytes: usize) -> io::Result<()> {
-        let read = self.window.len();
+    fn extend_window(&mut self, bytes: usize) -> io::Result<()> {
+        let bytes_read = self.window.len();
         let mut window = match std::mem::take(&mut self.window).try_into_mut() {
             Ok(window) => window,
             Err(shared) => {
@@ -103,23 +106,25 @@ impl<'a> BatchScan<'a> {
                 window
             }
         };
+
         window.resize(bytes, 0);
         self.file
-            .read_exact_at(&mut window[read..], self.position + read as u64)?;
+            .read_exact_at(&mut window[bytes_read..], self.position + bytes_read as u64)?;
         self.window = window.freeze();
         Ok(())
     }
 
-    /// The batch at the start of the window.
-    fn take(&mut self) -> Next {
+    /// Verifies the complete batch at the start of the window, and advances past it if it is valid.
+    fn take_batch(&mut self) -> Next {
         let mut rest = self.window.clone();
-        let taken = match Batch::take_from(&mut rest) {
+        let verified = match Batch::take_from(&mut rest) {
             Ok(Some(batch)) => batch.verify_crc().map(|()| batch),
             Ok(None) => Err(BatchFault::Truncated),
             Err(fault) => Err(fault),
         };
+
         let position = self.position;
-        match taken {
+        match verified {
             Ok(batch) => {
                 self.position += batch.size() as u64;
                 self.window = rest;
@@ -130,7 +135,8 @@ impl<'a> BatchScan<'a> {
     }
 }
 
-/// Reads exactly `bytes` bytes from `position`; the caller limits them.
+/// Reads exactly `bytes` bytes from `position`. It allocates that much, so the caller must limit
+/// it.
 pub(crate) fn read_at(file: &File, position: u64, bytes: u64) -> io::Result<Bytes> {
     let bytes = usize::try_from(bytes).map_err(io::Error::other)?;
     let mut buffer = vec![0; bytes];
@@ -139,14 +145,14 @@ pub(crate) fn read_at(file: &File, position: u64, bytes: u64) -> io::Result<Byte
 }
 
 /// Searches `file[from..end]` for a batch with a valid checksum and a base offset of at least
-/// `offset`. Lengths inside invalid bytes mean nothing, so every position is tried. When the
-/// checksums would cover more than `budget` bytes, the search returns the candidate at hand and
-/// sets the budget to 0: in doubt there is a batch.
+/// `min_offset`. Length fields inside invalid bytes mean nothing, so every position is tried. If
+/// the checksums would cover more than `budget` bytes, the search returns the current candidate
+/// unverified and sets the budget to 0. So in doubt, the invalid bytes count as damage.
 pub(crate) fn find_batch(
     file: &File,
     from: u64,
     end: u64,
-    offset: Offset,
+    min_offset: Offset,
     budget: &mut u64,
 ) -> io::Result<Option<(u64, BatchHeader)>> {
     let mut start = skip_hole(file, from);
@@ -154,17 +160,19 @@ pub(crate) fn find_batch(
         let bytes = (end - start).min(WINDOW_BYTES);
         let window = read_at(file, start, bytes)?;
         let positions = window.len() - HEADER_BYTES + 1;
-        // Only positions with the format byte in the right place can start a batch.
-        let marks = &window[MAGIC_AT..MAGIC_AT + positions];
-        for at in memchr::memchr_iter(MAGIC as u8, marks) {
-            let Ok(header) = BatchHeader::parse(&window[at..]) else {
+
+        // Only a position with Kafka's magic byte in the right place can start a batch.
+        let magic_bytes = &window[MAGIC_AT..MAGIC_AT + positions];
+        for index in memchr::memchr_iter(MAGIC as u8, magic_bytes) {
+            let Ok(header) = BatchHeader::parse(&window[index..]) else {
                 continue;
             };
-            let position = start + at as u64;
+            let position = start + index as u64;
             let size = header.size() as u64;
-            if header.base_offset < offset || size > end - position {
+            if header.base_offset < min_offset || size > end - position {
                 continue;
             }
+
             if size > *budget {
                 *budget = 0;
                 return Ok(Some((position, header)));
@@ -175,13 +183,15 @@ pub(crate) fn find_batch(
                 return Ok(Some((position, header)));
             }
         }
+
         start = skip_hole(file, start + positions as u64);
     }
     Ok(None)
 }
 
-/// The first position from `position` on where a batch can start. A hole in a file can be larger
-/// than the disk; the format byte of a batch that starts in one is in the data after it.
+/// The first position from `position` on where a batch can start, skipping a hole of a sparse file,
+/// which can be larger than the disk. A batch can start at the end of a hole, but its magic byte is
+/// then in the data after it.
 fn skip_hole(file: &File, position: u64) -> u64 {
     match file.next_data(position) {
         Some(data) => position.max(data.saturating_sub(MAGIC_AT as u64)),
@@ -192,17 +202,17 @@ fn skip_hole(file: &File, position: u64) -> u64 {
 /// A complete batch after invalid bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LaterBatch {
-    /// Index of its file.
+    /// The index of the batch's file among the files that were searched.
     pub(crate) file: usize,
     pub(crate) position: u64,
     pub(crate) offset: Offset,
-    /// The invalid bytes contain sectors that were never written, at the end of the log: they are
-    /// a torn tail.
+    /// Whether the invalid bytes before the batch are a torn tail nonetheless: they are at the end
+    /// of the log, and contain sectors that were never written.
     pub(crate) is_torn: bool,
 }
 
-/// Searches for a complete batch after the invalid bytes at `position` of the first of `files`.
-/// `files` has the sizes and is in log order; the log ends at `expected` before the invalid bytes.
+/// Searches for a complete batch after the invalid bytes at `position` in the first of `files`,
+/// which are in log order, each with its size. `expected` is the offset that belongs at `position`.
 /// See [`find_batch`] for `budget`, and `MetadataFile::has_commit_mark` for that argument.
 pub(crate) fn find_later_batch(
     files: &[(&File, u64)],
@@ -211,15 +221,17 @@ pub(crate) fn find_later_batch(
     has_commit_mark: bool,
     budget: &mut u64,
 ) -> io::Result<Option<LaterBatch>> {
-    for (at, (file, bytes)) in files.iter().enumerate() {
-        let from = if at == 0 { position + 1 } else { 0 };
-        let Some((found, header)) = find_batch(file, from, *bytes, expected, budget)? else {
+    for (file_index, (file, bytes)) in files.iter().enumerate() {
+        let from = if file_index == 0 { position + 1 } else { 0 };
+        let Some((batch_position, header)) = find_batch(file, from, *bytes, expected, budget)?
+        else {
             continue;
         };
-        let is_torn = has_commit_mark && is_unwritten(file, *bytes, position..found, expected)?;
+        let is_torn =
+            has_commit_mark && is_unwritten(file, *bytes, position..batch_position, expected)?;
         return Ok(Some(LaterBatch {
-            file: at,
-            position: found,
+            file: file_index,
+            position: batch_position,
             offset: header.base_offset,
             is_torn,
         }));
@@ -227,37 +239,44 @@ pub(crate) fn find_later_batch(
     Ok(None)
 }
 
-/// Whether a sector that overlaps `range` was never written. The file has `size`
-/// bytes and ends the log, and the batch at offset `expected` belongs at the start of `range`.
+/// Whether a sector that overlaps `range` is all zeros, as if a crash had left it unwritten. `file`
+/// is the last segment and has `size` bytes. The batch with the offset `expected` belongs at the
+/// start of `range`.
 pub(crate) fn is_unwritten(
     file: &File,
     size: u64,
     range: Range<u64>,
     expected: Offset,
 ) -> io::Result<bool> {
-    let first = SECTOR_BYTES - range.start % SECTOR_BYTES;
-    if !(first..=UNSYNCED_BYTES_MAX).contains(&(size - range.start)) {
+    // An unwritten sector must be complete in the file, and within the last unsynced write.
+    let rest_of_sector = SECTOR_BYTES - range.start % SECTOR_BYTES;
+    if !(rest_of_sector..=UNSYNCED_BYTES_MAX).contains(&(size - range.start)) {
         return Ok(false);
     }
+
     let end = range.end.next_multiple_of(SECTOR_BYTES).min(size);
     let bytes = read_at(file, range.start, end - range.start)?;
-    let (first, later) = bytes.split_at(first as usize);
+    let (first_sector, later_bytes) = bytes.split_at(rest_of_sector as usize);
     let is_zero = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);
-    // A batch starts with its offset, whose first bytes are zeros. Its format never is.
+
+    // A batch starts with its base offset, whose high bytes are zeros. So zeros in the first sector
+    // prove something only if it reaches a nonzero byte of the offset, or the magic byte.
     let offset = expected.0.to_be_bytes();
-    let has_content = first.len() > MAGIC_AT || !is_zero(&offset[..first.len().min(offset.len())]);
-    let mut later = later.chunks_exact(SECTOR_BYTES as usize);
-    Ok((has_content && is_zero(first)) || later.any(is_zero))
+    let must_have_content =
+        first_sector.len() > MAGIC_AT || !is_zero(&offset[..first_sector.len().min(offset.len())]);
+    let mut later_sectors = later_bytes.chunks_exact(SECTOR_BYTES as usize);
+    Ok((must_have_content && is_zero(first_sector)) || later_sectors.any(is_zero))
 }
 
-/// All known records of a control batch in their wire form, with their offsets. `path` is the file.
+/// Decodes the records of a control batch that this release knows, with their offsets. An error
+/// names `path` as the batch's file.
 pub(crate) fn wire_records(
     path: &Path,
     batch: &Batch,
 ) -> Result<Vec<(Offset, wire::ControlRecord)>> {
-    decode(batch).map_err(|(offset, why)| {
+    decode(batch).map_err(|(offset, reason)| {
         let what = format!(
-            "{} has a control record at offset {offset} that this release cannot read: {why}",
+            "{} has a control record at offset {offset} that this release cannot read: {reason}",
             path.display()
         );
         StorageFault::from_clause(FaultKind::Unsupported, path, &what)

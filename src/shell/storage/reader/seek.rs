@@ -1,6 +1,6 @@
 //! Finds a batch in a segment with the segment's `.index` file, so that a reader need not begin at
 //! byte 0. The file is only a hint: it may be missing, outdated after a crash, or padded with zeros
-//! by Java.
+//! by the Java controller.
 
 use std::path::Path;
 
@@ -14,19 +14,20 @@ use crate::storage::log::segment::log_path;
 
 const ENTRY_BYTES: u64 = 8;
 
-/// The first read of a scan covers this much anyway.
+/// The index is used only to skip at least this many bytes, because the first read of a scan covers
+/// that much anyway.
 const SKIPPED_BYTES_MIN: u64 = 1 << 20;
 
-/// Where a valid batch is in its segment.
+/// The file position and the base offset of a valid batch in its segment.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BatchPlace {
     pub(super) position: u64,
-    /// That of its first record.
+    /// The offset of the batch's first record.
     pub(super) offset: Offset,
 }
 
-/// A batch that begins at or before `offset`. `None` if the reader has to begin at byte 0.
-/// `dir` is the partition's directory.
+/// Finds a batch of `segment` that begins at or before `offset`, with the index in the partition's
+/// directory `dir`. `None` if the reader has to begin at byte 0.
 pub(super) fn batch_before(
     dir: &Path,
     segment: &MetadataFile,
@@ -45,6 +46,8 @@ pub(super) fn batch_before(
     if !(SKIPPED_BYTES_MIN..segment.bytes).contains(&position) {
         return None;
     }
+
+    // The index may be wrong, so check that a suitable batch is there.
     let mut scan = BatchScan::new(&segment.file, position, segment.bytes);
     let Ok(Next::Batch(_, batch)) = scan.next() else {
         return None;
@@ -56,33 +59,33 @@ pub(super) fn batch_before(
     })
 }
 
-/// The last entry whose relative offset is at most `relative`.
-fn last_entry_until(index: &File, relative: i64) -> Option<Entry> {
+/// Binary search for the last index entry whose relative offset is at most `relative_offset`.
+fn last_entry_until(index: &File, relative_offset: i64) -> Option<Entry> {
     let mut candidates = 0..index.metadata().ok()?.bytes / ENTRY_BYTES;
-    let mut found = None;
+    let mut best = None;
 
     while !candidates.is_empty() {
         let middle = candidates.start.midpoint(candidates.end);
         let entry = read_entry(index, middle)?;
         let is_padding = entry.position == 0;
-        if is_padding || i64::from(entry.relative) > relative {
+        if is_padding || i64::from(entry.relative) > relative_offset {
             candidates.end = middle;
         } else {
-            found = Some(entry);
+            best = Some(entry);
             candidates.start = middle + 1;
         }
     }
-    found
+    best
 }
 
 fn read_entry(index: &File, number: u64) -> Option<Entry> {
     let mut bytes = [0; ENTRY_BYTES as usize];
     index.read_exact_at(&mut bytes, number * ENTRY_BYTES).ok()?;
 
-    let both = u64::from_be_bytes(bytes);
+    let packed = u64::from_be_bytes(bytes);
     Some(Entry {
-        relative: (both >> 32) as u32,
-        position: both as u32,
+        relative: (packed >> 32) as u32,
+        position: packed as u32,
     })
 }
 

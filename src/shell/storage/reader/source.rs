@@ -18,10 +18,10 @@ use crate::storage::misplaced;
 use crate::storage::named::NamedPath;
 use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 
-/// How often a directory is listed again because a file was deleted before it was opened.
+/// The most attempts to list and open a directory whose files are deleted between the two steps.
 const LISTINGS_MAX: u32 = 100;
 
-/// What a path refers to.
+/// What kind of directory or file the path of a [`Source`] refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SourceKind {
     /// A log directory, with the partition's directory inside.
@@ -38,17 +38,18 @@ pub struct Source {
     /// The name of the source in messages. Files are read from `dir`.
     pub path: PathBuf,
     pub kind: SourceKind,
-    /// The partition's directory; the file itself if the path is a file.
+    /// The partition's directory, or the file itself if the source is a single file.
     pub dir: PathBuf,
-    /// Segments, ascending by base offset.
+    /// The log segments, in ascending order of base offset.
     pub segments: Vec<MetadataFile>,
-    /// Checkpoints, ascending by id, including the bootstrap checkpoint 0-0.
+    /// The checkpoints in ascending order of id, including the bootstrap snapshot.
     pub checkpoints: Vec<MetadataFile>,
     /// `bootstrap.checkpoint` of a log directory that a release up to 4.3 formatted.
     pub bootstrap: Option<MetadataFile>,
-    /// All names in the partition's directory; empty if the path is a file.
+    /// All files in the partition's directory, by kind. Empty if the source is a single file.
     pub(crate) listing: Listing,
-    /// Names of segments and checkpoints that are not regular files.
+    /// An error for each entry that is named like a segment or checkpoint, but is not a regular
+    /// file.
     pub unusable: Vec<StorageFault>,
 }
 
@@ -64,16 +65,18 @@ impl Source {
         let path = named.path;
         let metadata = fs::metadata(path).context("open", path)?;
         if metadata.kind == Kind::Directory {
-            return Ok(Self::open_directory(named)?.named(named));
+            return Ok(Self::open_directory(named)?.with_display_names(named));
         }
         if metadata.kind != Kind::File {
-            return Err(unknown(path, "is neither a directory nor a file"));
+            return Err(not_metadata(path, "is neither a directory nor a file"));
         }
+
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let name = name
             .strip_suffix(".deleted")
             .or_else(|| name.strip_suffix(".part"))
             .unwrap_or(&name);
+
         let mut source = Self::empty(path, SourceKind::Segment, path);
         if name.ends_with(".log") {
             let file = MetadataFile::segment(path, numbered(name, "log"))?;
@@ -84,16 +87,18 @@ impl Source {
             source.checkpoints.extend(file);
         } else {
             let what = "is neither a segment (*.log) nor a checkpoint (*.checkpoint)";
-            return Err(unknown(path, what));
+            return Err(not_metadata(path, what));
         }
+
         if source.files().next().is_none() {
-            return Err(unknown(path, "was removed while it was opened"));
+            return Err(not_metadata(path, "was removed while it was opened"));
         }
         Ok(source)
     }
 
-    /// The files are open, so their paths are only needed for messages from here on.
-    fn named(mut self, named: NamedPath<'_>) -> Self {
+    /// Replaces the paths with the names that the user knows. The files are already open, so their
+    /// paths are needed only for messages.
+    fn with_display_names(mut self, named: NamedPath<'_>) -> Self {
         if named.name == named.path {
             return self;
         }
@@ -108,17 +113,19 @@ impl Source {
 
     fn open_directory(named: NamedPath<'_>) -> Result<Self> {
         let path = named.path;
-        let inner = path.join(PARTITION_DIR);
+        let partition = path.join(PARTITION_DIR);
         let bootstrap = path.join(BOOTSTRAP_FILE);
-        if !fs::is_dir(&inner) && is_partition(path)? {
-            return Self::of_partition(path, path, SourceKind::PartitionDirectory);
+
+        if !fs::is_dir(&partition) && is_partition(path)? {
+            return Self::open_files(path, path, SourceKind::PartitionDirectory);
         }
-        if !fs::is_dir(&inner) && !fs::is_file(&bootstrap) {
+        if !fs::is_dir(&partition) && !fs::is_file(&bootstrap) {
             misplaced::check(named, &[])?;
             let what = format!("contains no {PARTITION_DIR}, and no segments or checkpoints");
-            return Err(unknown(named.name, &what));
+            return Err(not_metadata(named.name, &what));
         }
-        let mut source = Self::of_partition(path, &inner, SourceKind::LogDirectory)?;
+
+        let mut source = Self::open_files(path, &partition, SourceKind::LogDirectory)?;
         if fs::is_file(&bootstrap) {
             source.bootstrap = MetadataFile::checkpoint(&bootstrap, None)?;
         }
@@ -126,23 +133,24 @@ impl Source {
     }
 
     /// Opens the files of the partition's directory `dir`, which may be missing or empty.
-    fn of_partition(path: &Path, dir: &Path, kind: SourceKind) -> Result<Self> {
+    fn open_files(path: &Path, dir: &Path, kind: SourceKind) -> Result<Self> {
         for _ in 0..LISTINGS_MAX {
             let mut source = Self::empty(path, kind, dir);
-            if source.list()? {
+            if source.try_open_all()? {
                 return Ok(source);
             }
         }
-        let sentence = format!(
+        let message = format!(
             "The files in {} are replaced faster than they can be opened; try again.",
             dir.display()
         );
-        Err(StorageFault::new(FaultKind::Io, dir, sentence))
+        Err(StorageFault::new(FaultKind::Io, dir, message))
     }
 
-    /// Opens the files of the partition's directory `dir` for recovery.
+    /// Opens the segments and checkpoints in the partition's directory `dir`. Unlike
+    /// [`Self::open`], it accepts a missing or empty directory, as a start must.
     pub fn open_partition(dir: &Path) -> Result<Self> {
-        Self::of_partition(dir, dir, SourceKind::PartitionDirectory)
+        Self::open_files(dir, dir, SourceKind::PartitionDirectory)
     }
 
     fn empty(path: &Path, kind: SourceKind, dir: &Path) -> Self {
@@ -158,35 +166,40 @@ impl Source {
         }
     }
 
-    /// Opens everything in the partition's directory; false when a file was deleted meanwhile.
-    fn list(&mut self) -> Result<bool> {
+    /// Lists the partition's directory and opens its checkpoints and segments. Returns false if a
+    /// file was deleted in between, so that the caller must try again.
+    fn try_open_all(&mut self) -> Result<bool> {
         self.listing = listing::list(&self.dir)?;
         for id in self.listing.checkpoints.clone() {
             let path = self.dir.join(checkpoint_name(id));
             let file = MetadataFile::checkpoint(&path, Some(id));
-            match self.usable(file)? {
+            match self.unless_unusable(file)? {
                 Some(Some(file)) => self.checkpoints.push(file),
                 Some(None) => return Ok(false),
                 None => {}
             }
         }
-        // In this order and after the listing: a segment is complete when the next one is listed.
+
+        // Segments are opened after the listing, in ascending order. A segment is complete once the
+        // next one is listed, so only the last can still grow.
         for base in self.listing.logs.clone() {
             let file = MetadataFile::segment(&log_path(&self.dir, base), Some(base));
-            match self.usable(file)? {
+            match self.unless_unusable(file)? {
                 Some(Some(file)) => self.segments.push(file),
                 Some(None) => return Ok(false),
                 None => {}
             }
         }
+
         if let Some(last) = self.segments.last_mut() {
             last.has_commit_mark = self.listing.has_current_commit;
         }
         Ok(true)
     }
 
-    /// Records a name that is not a regular file, and returns `None` for it.
-    fn usable<T>(&mut self, opened: Result<T>) -> Result<Option<T>> {
+    /// Passes on the result of opening a file. If the entry is not a regular file, adds the error
+    /// to `unusable` and returns `None`.
+    fn unless_unusable<T>(&mut self, opened: Result<T>) -> Result<Option<T>> {
         match opened {
             Err(fault) if fault.kind == FaultKind::Damaged => {
                 self.unusable.push(fault);
@@ -196,14 +209,16 @@ impl Source {
         }
     }
 
-    /// The error if `partition.metadata` names another topic.
+    /// Returns an error if `partition.metadata` has the id of another topic than the metadata
+    /// topic.
     pub fn of_another_topic(&self) -> Option<StorageFault> {
         let file = self.dir.join(PARTITION_METADATA_FILE);
         let fault = partition_metadata::check(&file).err()?;
         (fault.kind == FaultKind::Identity).then_some(fault)
     }
 
-    /// Whether a node has run here: `format` leaves at most the bootstrap snapshot.
+    /// Whether the source has more than the bootstrap snapshot that `format` leaves, which shows
+    /// that a node has run on it.
     pub fn has_records(&self) -> bool {
         let mut checkpoints = self.checkpoints.iter();
         let mut segments = self.segments.iter();
@@ -219,10 +234,13 @@ impl Source {
 
     /// Walks the batches of one of [`Self::files`].
     pub fn walk<'a>(&'a self, file: &'a MetadataFile) -> Walk<'a> {
-        // The segments after it show whether invalid bytes are a torn tail.
-        let at = self.segments.iter().position(|it| it.path == file.path);
-        let files = match at {
-            Some(at) => &self.segments[at..],
+        // The walk also gets the later segments, which show whether invalid bytes are a torn tail.
+        let index = self
+            .segments
+            .iter()
+            .position(|segment| segment.path == file.path);
+        let files = match index {
+            Some(index) => &self.segments[index..],
             None => std::slice::from_ref(file),
         };
         Walk::new(files, None)
@@ -234,17 +252,17 @@ impl Source {
     }
 }
 
-/// Whether a directory without a partition's directory inside is one itself.
+/// Whether `dir`, which contains no `__cluster_metadata-0`, is itself a partition's directory.
 fn is_partition(dir: &Path) -> Result<bool> {
     if dir.file_name().is_some_and(|name| name == PARTITION_DIR) {
         return Ok(true);
     }
-    let found = listing::list(dir)?;
+    let files = listing::list(dir)?;
     let has_state = fs::exists(&dir.join(QUORUM_STATE_FILE));
-    Ok(has_state || !found.logs.is_empty() || !found.checkpoints.is_empty())
+    Ok(has_state || !files.logs.is_empty() || !files.checkpoints.is_empty())
 }
 
-fn unknown(path: &Path, what: &str) -> StorageFault {
-    let sentence = format!("{} {what}.", path.display());
-    StorageFault::new(FaultKind::Missing, path, sentence)
+fn not_metadata(path: &Path, problem: &str) -> StorageFault {
+    let message = format!("{} {problem}.", path.display());
+    StorageFault::new(FaultKind::Missing, path, message)
 }

@@ -1,4 +1,5 @@
-//! One pass over the log before a replay: its runs of valid batches, and the offset of a time.
+//! One pass over the log before a replay. It finds the ranges of valid batches, and the offset that
+//! corresponds to a time.
 
 use std::collections::BTreeMap;
 
@@ -11,16 +12,20 @@ use super::walk::{Damage, Item, LogWalk};
 use crate::storage::fault::Result;
 use crate::storage::recovery::takeover::is_ahead;
 
-/// Valid batches without a gap.
+/// A range of consecutive valid batches, without damage or a gap.
 #[derive(Clone, Debug)]
 pub(super) struct Run {
+    /// The base offset of the first batch.
     pub(super) first: Offset,
-    /// Exclusive.
+    /// The offset after the last batch.
     pub(super) end: Offset,
+    /// The epoch of the last batch.
     pub(super) epoch: Epoch,
-    /// Timestamps of the first and the last batch.
-    pub(super) times: (Timestamp, Timestamp),
-    /// What ended the run, unless the log ends there.
+    /// The timestamp of the first batch.
+    pub(super) first_timestamp: Timestamp,
+    /// The timestamp of the last batch.
+    pub(super) last_timestamp: Timestamp,
+    /// The damage that ended the range. `None` if the log ends there.
     pub(super) damage: Option<Box<Damage>>,
 }
 
@@ -31,22 +36,25 @@ impl Run {
     }
 }
 
-/// The rest of the log is ignored after this many runs.
+/// The most ranges of valid batches that are collected. The rest of the log is ignored.
 const RUNS_MAX: usize = 1000;
 
+/// What one pass over the log has found.
 #[derive(Debug, Default)]
 pub(super) struct Survey {
     pub(super) runs: Vec<Run>,
-    /// The last offset of the last batch at or before the given time.
+    /// The last offset of the last batch whose timestamp is at or before the requested time.
     pub(super) at_time: Option<Offset>,
-    /// The batch that follows each snapshot, by the snapshot's end.
+    /// Where the batch that follows each snapshot is, by the snapshot's end offset.
     pub(super) after_snapshots: BTreeMap<Offset, BatchPlace>,
-    /// Damage before the first run.
+    /// The damage before the first valid batch, if any.
     pub(super) damage: Option<Box<Damage>>,
 }
 
 impl Survey {
-    fn note_place(
+    /// Remembers the position of a batch if it directly follows a snapshot, so that a replay can
+    /// begin there.
+    fn record_batch_after_snapshot(
         &mut self,
         source: &Source,
         segment: &MetadataFile,
@@ -68,61 +76,66 @@ impl Survey {
     }
 }
 
-/// A replay begins with the first record or with a snapshot. If the log has lost its first record,
-/// the open segment can still have a gigabyte from before the oldest snapshot.
+/// Where the pass can begin in the first segment. A replay begins at offset 0 or at a snapshot. So
+/// if the start of the log was deleted, the records before the oldest snapshot can be skipped, and
+/// the segment can still have a gigabyte of those.
 fn first_needed_batch(source: &Source) -> Option<BatchPlace> {
     let segment = source.segments.first()?;
     if segment.offset() == Offset::ZERO {
         return None;
     }
 
-    // The last record of the snapshot shows whether the log continues it.
+    // Include the last record that the snapshot covers: it shows whether the log continues the
+    // snapshot.
     let mut ends = source.checkpoints.iter().map(MetadataFile::offset);
     let oldest = ends.find(|end| *end > Offset::ZERO)?;
     seek::batch_before(&source.dir, segment, oldest.prev())
 }
 
+/// Reads the log once. If `time` is given, also finds the last offset at that time.
 pub(super) fn survey(source: &Source, time: Option<Timestamp>) -> Result<Survey> {
-    let mut found = Survey::default();
-    let mut in_run = false;
+    let mut survey = Survey::default();
+    let mut is_in_run = false;
     for item in LogWalk::starting_at(&source.segments, first_needed_batch(source)) {
         let (segment, item) = item?;
         let batch = match item {
             Item::Batch { position, batch } => {
-                found.note_place(source, segment, position, batch.base_offset());
+                survey.record_batch_after_snapshot(source, segment, position, batch.base_offset());
                 batch
             }
             Item::Damage(damage) => {
-                match found.runs.last_mut() {
-                    Some(run) if in_run => run.damage = Some(damage),
+                match survey.runs.last_mut() {
+                    Some(run) if is_in_run => run.damage = Some(damage),
                     Some(_) => {}
-                    None => found.damage = Some(damage),
+                    None => survey.damage = Some(damage),
                 }
-                in_run = false;
+                is_in_run = false;
                 continue;
             }
         };
-        let stamp = batch.max_timestamp();
-        let is_full = found.runs.len() == RUNS_MAX;
-        match found.runs.last_mut().filter(|_| in_run) {
-            Some(run) => {
-                run.end = batch.end_offset();
-                run.epoch = batch.epoch();
-                run.times.1 = stamp;
-            }
-            None if is_full => return Ok(found),
-            None => found.runs.push(Run {
+
+        let timestamp = batch.max_timestamp();
+        if is_in_run && let Some(run) = survey.runs.last_mut() {
+            run.end = batch.end_offset();
+            run.epoch = batch.epoch();
+            run.last_timestamp = timestamp;
+        } else if survey.runs.len() == RUNS_MAX {
+            return Ok(survey);
+        } else {
+            survey.runs.push(Run {
                 first: batch.base_offset(),
                 end: batch.end_offset(),
                 epoch: batch.epoch(),
-                times: (stamp, stamp),
+                first_timestamp: timestamp,
+                last_timestamp: timestamp,
                 damage: None,
-            }),
+            });
         }
-        in_run = true;
-        if time.is_some_and(|time| stamp <= time) {
-            found.at_time = Some(batch.last_offset());
+        is_in_run = true;
+
+        if time.is_some_and(|time| timestamp <= time) {
+            survey.at_time = Some(batch.last_offset());
         }
     }
-    Ok(found)
+    Ok(survey)
 }

@@ -10,17 +10,20 @@ use super::scan::{BatchScan, Next};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::log::segment::log_path;
 
-/// A read ends with the batch that reaches this size.
+/// The size limit of one read. The batch that reaches it is the last one returned.
 const READ_BYTES_MAX: u64 = 1 << 20;
 
-/// A position in a log. It holds no file open, so it never reads a deleted one.
+/// A read position in the log of another process. It holds no file open, so it never reads a
+/// deleted one.
 #[derive(Debug)]
 pub struct Tail {
     dir: PathBuf,
+    /// The base offset of the segment that is being read.
     segment: Offset,
-    /// The last batch that was read of the segment, with its position.
+    /// The last batch that was read from the segment, with its file position.
     last: Option<(u64, Batch)>,
-    /// The last read ended at bytes that are no batch, or not yet.
+    /// Whether the last read found no batch, but bytes that are invalid or not completely written
+    /// yet.
     pub is_blocked: bool,
 }
 
@@ -28,7 +31,7 @@ pub struct Tail {
 type Batches = Vec<(u64, Batch)>;
 
 impl Tail {
-    /// Begins with a segment in the partition's directory `dir`.
+    /// Starts at the segment with the base offset `segment` in the partition's directory `dir`.
     pub fn new(dir: &Path, segment: Offset) -> Self {
         Self {
             dir: dir.to_path_buf(),
@@ -38,22 +41,25 @@ impl Tail {
         }
     }
 
-    /// The segment of the last batches.
+    /// The base offset of the segment from which the last batches were read.
     pub const fn segment(&self) -> Offset {
         self.segment
     }
 
-    /// The next complete batches; `None` if the log no longer has the last one.
+    /// Reads the next complete batches. `None` if the log no longer has the last batch that was
+    /// read, because it was truncated or deleted.
     pub fn read(&mut self) -> Result<Option<Batches>> {
-        let found = self.read_segment()?;
-        if let (Some([]), Some((_, last))) = (found.as_deref(), &self.last) {
+        let new_batches = self.read_segment()?;
+
+        // If the segment has nothing new, the log may have rolled to the next one.
+        if let (Some([]), Some((_, last))) = (new_batches.as_deref(), &self.last) {
             let mut next = Self::new(&self.dir, last.end_offset());
-            if let Some(batches) = next.read_segment()?.filter(|it| !it.is_empty()) {
+            if let Some(batches) = next.read_segment()?.filter(|batches| !batches.is_empty()) {
                 *self = next;
                 return Ok(Some(batches));
             }
         }
-        Ok(found)
+        Ok(new_batches)
     }
 
     fn read_segment(&mut self) -> Result<Option<Batches>> {
@@ -61,31 +67,45 @@ impl Tail {
         let Some(segment) = MetadataFile::segment(&path, Some(self.segment))? else {
             return Ok(None);
         };
-        let start = self.last.as_ref().map_or(0, |it| it.0);
+        let start = self.last.as_ref().map_or(0, |(position, _)| *position);
         let mut scan = BatchScan::new(&segment.file, start, segment.bytes.max(start));
-        let mut next = || match scan.next() {
+        let mut next_batch = || match scan.next() {
             Ok(Next::Batch(position, batch)) => Ok(Some((position, batch))),
             Err(error) if error.kind() != std::io::ErrorKind::UnexpectedEof => {
                 Err(error).context("read", &path)
             }
             _ => Ok(None),
         };
+
+        // Read the last batch again: if its bytes have changed, the log was truncated.
         if let Some((_, last)) = &self.last
-            && next()?.is_none_or(|it| it.1.bytes() != last.bytes())
+            && next_batch()?.is_none_or(|(_, batch)| batch.bytes() != last.bytes())
         {
             return Ok(None);
         }
+
         let mut batches = Batches::new();
-        while batches
-            .last()
-            .is_none_or(|it| it.0 - batches[0].0 < READ_BYTES_MAX)
-            && let Some((position, batch)) = next()?
-            && (self.last.as_ref()).is_none_or(|it| it.1.end_offset() == batch.base_offset())
-        {
+        while let Some((position, batch)) = next_batch()? {
+            let continues_log = self
+                .last
+                .as_ref()
+                .is_none_or(|(_, last)| last.end_offset() == batch.base_offset());
+            if !continues_log {
+                break;
+            }
             self.last = Some((position, batch.clone()));
             batches.push((position, batch));
+
+            let (first_position, _) = batches[0];
+            if position - first_position >= READ_BYTES_MAX {
+                break;
+            }
         }
-        let end = self.last.as_ref().map_or(0, |it| it.0 + it.1.size() as u64);
+
+        let end = self
+            .last
+            .as_ref()
+            .map_or(0, |(position, last)| position + last.size() as u64);
         self.is_blocked = batches.is_empty() && end < segment.bytes;
         Ok(Some(batches))
     }

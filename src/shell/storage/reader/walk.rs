@@ -1,8 +1,9 @@
-//! The batches of a file or of the whole log, with damage as items between them.
+//! Iterates over the batches of a file or of the whole log, and reports damage between them.
 //!
-//! Every batch is complete and has a valid checksum. Of the records, only the control records of a
-//! checkpoint are decoded, for its structure. Memory holds one window or one batch, whatever a file
-//! claims. After invalid bytes the walk continues with the next complete batch, if there is one.
+//! Every returned batch is complete and has a valid checksum. The only records that are decoded are
+//! the control records of a checkpoint, to check its structure. Memory use is limited to one read
+//! buffer or one batch, whatever lengths a file claims. After invalid bytes, the walk continues
+//! with the next complete batch, if there is one.
 
 use std::collections::VecDeque;
 use std::io;
@@ -20,7 +21,7 @@ use super::seek::BatchPlace;
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::File;
 
-/// An item of a walk.
+/// What a [`Walk`] returns: a valid batch, or the damage that it found.
 #[derive(Clone, Debug)]
 pub enum Item {
     /// A complete batch with a valid checksum.
@@ -31,12 +32,12 @@ pub enum Item {
     Damage(Box<Damage>),
 }
 
-/// The kind of damage.
+/// The kind of damage that a [`Walk`] has found in a segment or checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DamageKind {
     /// Invalid bytes at the end of the log that a crash or a write in progress explains.
     TornTail,
-    /// Other invalid bytes: they were valid once.
+    /// Invalid bytes that no crash explains: they were valid once and have been corrupted.
     Rot,
     /// A batch or segment starts at another offset than expected. The batch follows as an item.
     Gap,
@@ -46,57 +47,64 @@ pub enum DamageKind {
     Incomplete,
 }
 
-/// What is wrong, where, and what follows.
+/// Damage in a segment or checkpoint: what is wrong, where it is, and which valid batch follows.
 #[derive(Clone, Debug)]
 pub struct Damage {
     pub path: PathBuf,
     pub position: u64,
-    /// The offset that was expected there.
+    /// The offset that the log should have had at `position`.
     pub offset: Offset,
     pub kind: DamageKind,
     /// Why the bytes are not a batch; `None` for a valid batch in the wrong place.
     pub fault: Option<BatchFault>,
     /// The batch header at `position`, if its numbers are plausible.
     pub header: Option<BatchHeader>,
-    /// Bytes of the file from `position` on.
+    /// The number of bytes from `position` to the end of the file.
     pub bytes_left: u64,
-    /// File, position and base offset of the next complete batch. After a long search it can be one
-    /// whose checksum was not verified.
+    /// The file, position and base offset of the next complete batch. After a long search, it can
+    /// be a batch whose checksum was not verified.
     pub next_batch: Option<(PathBuf, u64, Offset)>,
-    /// Everything in one sentence without a full stop.
+    /// The description of the damage, in one sentence without a full stop.
     pub sentence: String,
 }
 
-/// A walk ends after this many damages in one file.
+/// A walk gives up on a file after it has reported damage this many times.
 const DAMAGES_MAX: u32 = 1000;
 
-/// How often a file may shrink during a walk. More often means that its size is not reliable.
-const SHRUNK_MAX: u32 = 100;
+/// How often a file may be truncated during a walk. Beyond that, its reported size is taken to be
+/// unreliable.
+const TRUNCATIONS_MAX: u32 = 100;
 
-/// A walk over one file. It ends after an error.
+/// An iterator over the batches and the damage in one file. It ends after an IO error.
 #[derive(Debug)]
 pub struct Walk<'a> {
-    /// The file, then the segments after it.
+    /// The file that is walked, followed by the later segments of the log.
     files: &'a [MetadataFile],
     scan: BatchScan<'a>,
+    /// The file position at which the walk ends.
     end: u64,
-    next: Offset,
+    /// The base offset that the next batch must have.
+    next_offset: Offset,
+    /// The epoch of the previous batch.
     epoch: Option<Epoch>,
     is_checkpoint: bool,
-    /// `None` for a segment, and after the structure of a checkpoint was reported as invalid.
+    /// Checks the structure of a checkpoint. `None` for a segment, and once the structure was
+    /// reported as invalid.
     frame: Option<Frame>,
+    /// The items that were found but not returned yet.
     pending: VecDeque<Item>,
     search_budget: u64,
-    damages: u32,
-    shrunk: u32,
-    done: bool,
+    damage_count: u32,
+    truncations_seen: u32,
+    is_done: bool,
 }
 
 impl<'a> Walk<'a> {
-    /// Walks the first of `files`. In a segment, `epoch` is the one of the batch before.
+    /// Walks the first of `files`. For a segment, `epoch` is that of the last batch in the previous
+    /// segment.
     pub(in crate::storage) fn new(files: &'a [MetadataFile], epoch: Option<Epoch>) -> Self {
         let file = &files[0];
-        let (next, frame) = match file.role {
+        let (next_offset, frame) = match file.role {
             Role::Segment { base } => (base, None),
             Role::Checkpoint { id } => (Offset::ZERO, Some(Frame::new(id))),
         };
@@ -104,15 +112,15 @@ impl<'a> Walk<'a> {
             files,
             scan: BatchScan::new(&file.file, 0, file.bytes),
             end: file.bytes,
-            next,
+            next_offset,
             epoch,
             is_checkpoint: frame.is_some(),
             frame,
             pending: VecDeque::new(),
             search_budget: SEARCH_BYTES_MAX,
-            damages: 0,
-            shrunk: 0,
-            done: false,
+            damage_count: 0,
+            truncations_seen: 0,
+            is_done: false,
         }
     }
 
@@ -124,35 +132,43 @@ impl<'a> Walk<'a> {
         &self.file().path
     }
 
+    /// Reads the next batch or invalid bytes, and queues the resulting items.
     fn step(&mut self) -> Result<()> {
         let next = match self.scan.next() {
             Err(error)
-                if error.kind() == io::ErrorKind::UnexpectedEof && self.shrunk < SHRUNK_MAX =>
+                if error.kind() == io::ErrorKind::UnexpectedEof
+                    && self.truncations_seen < TRUNCATIONS_MAX =>
             {
-                return self.shrink();
+                return self.continue_after_truncation();
             }
             next => next.context("read", self.path())?,
         };
+
         match next {
             Next::End => {
-                self.done = true;
+                self.is_done = true;
                 if self.frame.is_some_and(|frame| !frame.is_complete()) {
-                    self.report_frame(self.end, None, "the footer is missing");
+                    self.report_invalid_structure(self.end, None, "the footer is missing");
                 }
             }
             Next::Batch(position, batch)
-                if batch.base_offset() != self.next && self.is_offset_torn(position)? =>
+                if batch.base_offset() != self.next_offset && self.is_offset_torn(position)? =>
             {
                 self.report_invalid(position, BatchFault::Truncated)?;
             }
             Next::Batch(position, batch) => {
-                self.check_place(position, batch.header());
+                self.check_offset_and_epoch(position, batch.header());
                 if let Some(frame) = &mut self.frame
                     && let Err(error) = frame.check(&batch)
                 {
-                    self.report_frame(position, Some(*batch.header()), &error.to_string());
+                    self.report_invalid_structure(
+                        position,
+                        Some(*batch.header()),
+                        &error.to_string(),
+                    );
                 }
-                self.next = batch.end_offset();
+
+                self.next_offset = batch.end_offset();
                 self.epoch = Some(batch.epoch());
                 self.pending.push_back(Item::Batch { position, batch });
             }
@@ -161,19 +177,26 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// No checksum covers the offset of a batch, so a batch stays valid if only the sector with
-    /// its first bytes was never written.
+    /// Whether the wrong base offset of the batch at `position` comes from a torn write. No
+    /// checksum covers that offset, so the batch looks valid if only the sector with its first
+    /// bytes was never written.
     fn is_offset_torn(&self, position: u64) -> Result<bool> {
+        // A torn write can only be in the last segment.
         if self.is_checkpoint || self.files.len() > 1 {
             return Ok(false);
         }
-        let (file, range) = (self.file(), position..position + 1);
-        is_unwritten(&file.file, self.end, range, self.next).context("read", self.path())
+        is_unwritten(
+            &self.file().file,
+            self.end,
+            position..position + 1,
+            self.next_offset,
+        )
+        .context("read", self.path())
     }
 
-    /// Continues after a process truncated the open file.
-    fn shrink(&mut self) -> Result<()> {
-        self.shrunk += 1;
+    /// Adopts the new size of the file, after another process has truncated it.
+    fn continue_after_truncation(&mut self) -> Result<()> {
+        self.truncations_seen += 1;
         let file = &self.file().file;
         let bytes = file.metadata().context("read", self.path())?.bytes;
         let position = self.scan.position();
@@ -182,63 +205,91 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    fn check_place(&mut self, position: u64, header: &BatchHeader) {
-        let (path, found) = (self.path().display(), header.base_offset);
-        if found != self.next {
+    fn check_offset_and_epoch(&mut self, position: u64, header: &BatchHeader) {
+        let path = self.path().display();
+        let base_offset = header.base_offset;
+        if base_offset != self.next_offset {
             let sentence = format!(
-                "{path}: the batch at byte {position} starts at offset {found} instead of {}",
-                self.next
+                "{path}: the batch at byte {position} starts at offset {base_offset} instead of {}",
+                self.next_offset
             );
             self.report(self.damage(position, DamageKind::Gap, Some(*header), sentence));
         }
+
         if let Some(epoch) = self.epoch.filter(|epoch| header.epoch < *epoch) {
             let sentence = format!(
-                "{path}: the batch at byte {position} (offset {found}) has epoch {}, but follows \
-                 epoch {epoch}",
+                "{path}: the batch at byte {position} (offset {base_offset}) has epoch {}, but \
+                 follows epoch {epoch}",
                 header.epoch
             );
             self.report(self.damage(position, DamageKind::EpochDecrease, Some(*header), sentence));
         }
     }
 
-    /// Reports an invalid structure, which is then not checked any more.
-    fn report_frame(&mut self, position: u64, header: Option<BatchHeader>, what: &str) {
+    /// Reports that the structure of the checkpoint is invalid, and stops checking that structure.
+    fn report_invalid_structure(
+        &mut self,
+        position: u64,
+        header: Option<BatchHeader>,
+        problem: &str,
+    ) {
         self.frame = None;
         let path = self.path().display();
-        let sentence = format!("{path} is not a complete checkpoint: at byte {position} {what}");
+        let sentence = format!("{path} is not a complete checkpoint: at byte {position} {problem}");
         self.report(self.damage(position, DamageKind::Incomplete, header, sentence));
     }
 
-    /// Reports invalid bytes and continues after them.
+    /// Reports the invalid bytes at `position`, and continues at the next valid batch of the file,
+    /// if any.
     fn report_invalid(&mut self, position: u64, fault: BatchFault) -> Result<()> {
-        let later = self.files[1..].iter().map(|it| (&it.file, it.bytes));
+        let later_files = self.files[1..]
+            .iter()
+            .map(|segment| (&segment.file, segment.bytes));
         let files: Vec<(&File, u64)> = std::iter::once((&self.file().file, self.end))
-            .chain(later)
+            .chain(later_files)
             .collect();
-        let (has_mark, budget) = (self.file().has_commit_mark, &mut self.search_budget);
-        let later = find_later_batch(&files, position, self.next, has_mark, budget)
-            .context("search", self.path())?;
+        let has_commit_mark = self.file().has_commit_mark;
+        let later = find_later_batch(
+            &files,
+            position,
+            self.next_offset,
+            has_commit_mark,
+            &mut self.search_budget,
+        )
+        .context("search", self.path())?;
+
+        // A valid batch after the invalid bytes rules out an interrupted write, unless the sectors
+        // of that write reached the disk out of order.
         let kind = match later {
             None if self.is_checkpoint => DamageKind::Incomplete,
             Some(later) if !later.is_torn || self.is_checkpoint => DamageKind::Rot,
             _ => DamageKind::TornTail,
         };
+
         let bytes = (HEADER_BYTES as u64).min(self.end - position);
         let header = read_at(&self.file().file, position, bytes).ok();
         let sentence = self.describe(position, &fault, kind, later);
         self.report(Damage {
             fault: Some(fault),
             header: header.and_then(|bytes| BatchHeader::parse(&bytes).ok()),
-            next_batch: later.map(|it| (self.files[it.file].path.clone(), it.position, it.offset)),
+            next_batch: later.map(|batch| {
+                (
+                    self.files[batch.file].path.clone(),
+                    batch.position,
+                    batch.offset,
+                )
+            }),
             ..self.damage(position, kind, None, sentence)
         });
+
+        // Once the search budget is used up, the batch that was found is not verified.
         match later {
             Some(later) if later.file == 0 && self.search_budget > 0 => {
                 self.scan = BatchScan::new(&self.file().file, later.position, self.end);
-                self.next = later.offset;
+                self.next_offset = later.offset;
             }
             _ => {
-                self.done = true;
+                self.is_done = true;
                 self.frame = None;
             }
         }
@@ -253,32 +304,37 @@ impl<'a> Walk<'a> {
         later: Option<LaterBatch>,
     ) -> String {
         let path = self.path().display();
-        let at = format!("at byte {position} (offset {}): {fault}", self.next);
-        let left = self.end - position;
+        let place_and_cause = format!("at byte {position} (offset {}): {fault}", self.next_offset);
+        let bytes_left = self.end - position;
+
         match (kind, later) {
-            (DamageKind::Rot, Some(it)) => {
-                let file = match it.file {
+            (DamageKind::Rot, Some(batch)) => {
+                let file = match batch.file {
                     0 => String::new(),
                     other => format!(" of {}", self.files[other].path.display()),
                 };
                 format!(
-                    "{path} is damaged {at}; complete batches follow, the first at byte {}{file} \
-                     (offset {})",
-                    it.position, it.offset
+                    "{path} is damaged {place_and_cause}; complete batches follow, the first at \
+                     byte {}{file} (offset {})",
+                    batch.position, batch.offset
                 )
             }
-            (DamageKind::Incomplete, _) => format!("{path} is not a complete checkpoint {at}"),
+            (DamageKind::Incomplete, _) => {
+                format!("{path} is not a complete checkpoint {place_and_cause}")
+            }
             (_, Some(_)) => format!(
-                "{path} has a torn tail {at}; some pages of the last {left} bytes were never \
-                 written"
+                "{path} has a torn tail {place_and_cause}; some pages of the last {bytes_left} \
+                 bytes were never written"
             ),
             (_, None) => format!(
-                "{path} has a torn tail {at}; the last {left} bytes contain no complete batch"
+                "{path} has a torn tail {place_and_cause}; the last {bytes_left} bytes contain no \
+                 complete batch"
             ),
         }
     }
 
-    /// Damage at `position`. `header` is that of a valid batch there.
+    /// Builds the description of damage at `position`. `header` is given if the batch there is
+    /// valid in itself.
     fn damage(
         &self,
         position: u64,
@@ -291,7 +347,7 @@ impl<'a> Walk<'a> {
             next_batch: header.map(|header| (path.clone(), position, header.base_offset)),
             path,
             position,
-            offset: self.next,
+            offset: self.next_offset,
             kind,
             fault: None,
             header,
@@ -301,8 +357,8 @@ impl<'a> Walk<'a> {
     }
 
     fn report(&mut self, damage: Damage) {
-        self.damages += 1;
-        self.done |= self.damages >= DAMAGES_MAX;
+        self.damage_count += 1;
+        self.is_done |= self.damage_count >= DAMAGES_MAX;
         self.pending.push_back(Item::Damage(Box::new(damage)));
     }
 }
@@ -315,35 +371,35 @@ impl Iterator for Walk<'_> {
             if let Some(item) = self.pending.pop_front() {
                 return Some(Ok(item));
             }
-            if self.done {
+            if self.is_done {
                 return None;
             }
             if let Err(fault) = self.step() {
-                self.done = true;
+                self.is_done = true;
                 return Some(Err(fault));
             }
         }
     }
 }
 
-/// A walk over all segments as one log. Each item comes with its segment.
+/// An iterator over the batches and the damage of all segments, as one log. Each item comes with
+/// its segment.
 #[derive(Debug)]
 pub struct LogWalk<'a> {
-    /// Segments that were not started yet.
-    rest: &'a [MetadataFile],
+    /// The segments that the walk has not reached yet.
+    remaining: &'a [MetadataFile],
     walk: Option<Walk<'a>>,
 }
 
 impl<'a> LogWalk<'a> {
     pub(super) const fn new(segments: &'a [MetadataFile]) -> Self {
         Self {
-            rest: segments,
+            remaining: segments,
             walk: None,
         }
     }
 
-    /// Like [`Self::new`], but begins with the batch `first` of the first segment, if that is
-    /// known.
+    /// Like [`Self::new`], but skips to the batch `first` in the first segment, if one is given.
     pub(super) fn starting_at(segments: &'a [MetadataFile], first: Option<BatchPlace>) -> Self {
         let mut log = Self::new(segments);
         log.start_segment();
@@ -352,31 +408,37 @@ impl<'a> LogWalk<'a> {
             && let Some(BatchPlace { position, offset }) = first
         {
             walk.scan = BatchScan::new(&walk.file().file, position, walk.end);
-            walk.next = offset;
+            walk.next_offset = offset;
         }
         log
     }
 
-    /// Starts the next segment; `None` after the last.
+    /// Begins to walk the next segment, and reports a gap before it. `None` if no segment is left.
     fn start_segment(&mut self) -> Option<()> {
-        let (first, rest) = self.rest.split_first()?;
-        let before = self.walk.take();
-        let mut walk = Walk::new(self.rest, before.as_ref().and_then(|walk| walk.epoch));
-        // A walk that ended before its file reported what is missing after it.
-        let is_complete = |walk: &Walk<'_>| !walk.done || walk.scan.position() >= walk.end;
-        let expected = before.filter(is_complete).map(|walk| walk.next);
-        if let Some(expected) = expected.filter(|expected| *expected != walk.next) {
+        let (first, remaining) = self.remaining.split_first()?;
+        let previous = self.walk.take();
+        let mut walk = Walk::new(
+            self.remaining,
+            previous.as_ref().and_then(|walk| walk.epoch),
+        );
+
+        // If the previous walk stopped before the end of its file, it has already reported that
+        // records are missing.
+        let is_complete = |walk: &Walk<'_>| !walk.is_done || walk.scan.position() >= walk.end;
+        let expected = previous.filter(is_complete).map(|walk| walk.next_offset);
+        if let Some(expected) = expected.filter(|expected| *expected != walk.next_offset) {
             let sentence = format!(
                 "{} starts at offset {}, but the segment before it ends at offset {expected}",
                 first.path.display(),
-                walk.next
+                walk.next_offset
             );
             walk.report(Damage {
                 offset: expected,
                 ..walk.damage(0, DamageKind::Gap, None, sentence)
             });
         }
-        self.rest = rest;
+
+        self.remaining = remaining;
         self.walk = Some(walk);
         Some(())
     }
