@@ -1,4 +1,5 @@
-//! The backup file: a log directory as tar with gzip, whose checksum also covers the small files.
+//! The backup file: a log directory as a gzipped tar archive. The checksum of gzip also covers the
+//! small files, which have none of their own.
 
 use std::error::Error;
 use std::fs::Permissions;
@@ -17,11 +18,13 @@ use crate::storage::fs::{self, File, Mode, atomic};
 use crate::storage::named::NamedPath;
 
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
-/// A backup has fewer than ten entries, and about 150 bytes for each partition.
+/// The most entries that an archive may have. A backup has fewer than ten.
 const ENTRIES_MAX: usize = 100;
+/// The maximum size of an unpacked archive. A backup has about 150 bytes for each partition.
 const BYTES_MAX: u64 = 16 << 30;
 
-/// A directory that only this user can enter, because the log has secrets.
+/// Creates a temporary directory that only this user can enter, because the metadata log has
+/// secrets.
 pub fn temporary_dir() -> Result<TempDir, Failure> {
     let dir = tempfile::Builder::new()
         .prefix("kraftd-")
@@ -33,15 +36,15 @@ pub fn temporary_dir() -> Result<TempDir, Failure> {
     })
 }
 
-/// Packs `dir` into the new file `path`, which only this user can read. The file gets its name
-/// after `check` has accepted what it unpacks to.
+/// Packs `dir` into the new file `path`, which only this user can read. The archive is first
+/// unpacked again and passed to `check`, and gets its final name only if that succeeds.
 pub fn pack(
     dir: &Path,
     path: &Path,
     check: impl FnOnce(&Path) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let failed = || format!("cannot write {}", path.display());
-    let write = || -> io::Result<NamedTempFile<File>> {
+    let error_context = || format!("cannot write {}", path.display());
+    let write_archive = || -> io::Result<NamedTempFile<File>> {
         let create = |name: &Path| File::open_as(name, Mode::New(0o600));
         let file = tempfile::Builder::new()
             .prefix(".kraftd-")
@@ -54,10 +57,10 @@ pub fn pack(
         Ok(file)
     };
 
-    let file = write().with_context(failed)?;
+    let file = write_archive().with_context(error_context)?;
     with_unpacked(file.path(), |unpacked| check(unpacked.path))?;
 
-    fs::persist(file.into_temp_path(), path).with_context(failed)?;
+    fs::persist(file.into_temp_path(), path).with_context(error_context)?;
     Ok(atomic::sync_parent(path)?)
 }
 
@@ -78,9 +81,9 @@ fn unpack_if_backup(source: NamedPath<'_>) -> Result<Option<TempDir>, Failure> {
     let extension = source.path.extension().unwrap_or_default();
     let is_metadata = extension == "log" || extension == "checkpoint";
     match atomic::read_small(source.path, 2) {
-        Ok(Some(start)) if start == GZIP_MAGIC => {}
-        // A redirection of stdout leaves such a file if `backup` fails.
-        Ok(Some(start)) if start.is_empty() && !is_metadata => {
+        Ok(Some(first_bytes)) if first_bytes == GZIP_MAGIC => {}
+        // A failed `kraftd backup` whose stdout was redirected leaves an empty file.
+        Ok(Some(first_bytes)) if first_bytes.is_empty() && !is_metadata => {
             return Err(
                 FailureKind::Invalid.with(format!("{name} is empty, so it is not a backup"))
             );
@@ -90,15 +93,16 @@ fn unpack_if_backup(source: NamedPath<'_>) -> Result<Option<TempDir>, Failure> {
 
     let dir = temporary_dir()?;
     unpack(source.path, dir.path()).map_err(|error| {
-        let cause = explain(&error);
+        let cause = describe_unpack_error(&error);
         FailureKind::Invalid.with(format!("cannot unpack the backup {name}: {cause}"))
     })?;
     Ok(Some(dir))
 }
 
-/// The cause of an error of [`unpack`], which the library wraps in texts about temporary paths.
-fn explain(error: &io::Error) -> String {
-    let causes = std::iter::successors(Some(error as &dyn Error), |&it| it.source());
+/// Describes the root cause of an error of [`unpack`]. The tar library wraps it in messages about
+/// temporary paths, which mean nothing to the user.
+fn describe_unpack_error(error: &io::Error) -> String {
+    let causes = std::iter::successors(Some(error as &dyn Error), |&cause| cause.source());
     let cause = causes.last().unwrap_or(error);
     match cause.downcast_ref().and_then(io::Error::raw_os_error) {
         Some(_) => format!("{cause}; check the file, and the free space in TMPDIR"),
@@ -109,19 +113,24 @@ fn explain(error: &io::Error) -> String {
 
 fn unpack(path: &Path, dir: &Path) -> io::Result<()> {
     let mut archive = tar::Archive::new(GzDecoder::new(File::open(path)?).take(BYTES_MAX));
-    // Raw entries: the library would read extended headers of any size into memory.
+
+    // Read raw entries, because the library would read extended headers of any size into memory.
     for (index, entry) in archive.entries()?.raw(true).enumerate() {
         let mut entry = entry?;
-        // The reader above would stop only after that much is on the disk.
+
+        // Check the claimed size first: the limit on the reader would take effect only after that
+        // much is on the disk.
         let end = entry.raw_file_position().saturating_add(entry.size());
         if end > BYTES_MAX {
-            let (size, limit) = (entry.size(), BYTES_MAX >> 30);
+            let size = entry.size();
+            let limit = BYTES_MAX >> 30;
             let text = format!(
                 "an archive entry claims {size} bytes, but all entries together may \
                 have at most {limit} GiB"
             );
             return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
         }
+
         let kind = entry.header().entry_type();
         let is_valid =
             index < ENTRIES_MAX && (kind.is_dir() || (kind.is_file() && entry.unpack_in(dir)?));
@@ -132,7 +141,8 @@ fn unpack(path: &Path, dir: &Path) -> io::Result<()> {
             ));
         }
     }
-    // The checksum follows the end of the archive.
+
+    // Read to the end, because the gzip checksum follows the last entry.
     io::copy(&mut archive.into_inner(), &mut io::sink()).map(drop)
 }
 
@@ -155,7 +165,10 @@ mod tests {
         gzip.write_all(&[0; 1024]).unwrap();
         gzip.finish().unwrap();
         let error = unpack(file.path(), dir.path()).unwrap_err();
-        (explain(&error), dir.path().read_dir().unwrap().count())
+        (
+            describe_unpack_error(&error),
+            dir.path().read_dir().unwrap().count(),
+        )
     }
 
     #[test]

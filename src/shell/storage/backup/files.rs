@@ -1,4 +1,5 @@
-//! Durable files and directories for the user that runs a node. They can have secrets.
+//! Creates durable files and directories for the user that runs a node. They can contain secrets,
+//! so other users get no access by default.
 
 use std::io::Write as _;
 use std::os::unix::fs::{MetadataExt as _, chown};
@@ -16,21 +17,24 @@ pub struct Owner {
 }
 
 impl Owner {
-    /// Of `path`, or of the nearest directory above it that exists.
+    /// The owner of `path`, or of its nearest ancestor that exists.
     pub fn of(path: &Path) -> Option<Self> {
-        let found = path.ancestors().find_map(fs::ownership)?;
-        let (user, group) = (found.uid(), found.gid());
-        Some(Self { user, group })
+        let metadata = path.ancestors().find_map(fs::ownership)?;
+        Some(Self {
+            user: metadata.uid(),
+            group: metadata.gid(),
+        })
     }
 
-    /// Only root can give a file away. Another user keeps it.
+    /// Makes `owner` the owner of `path`. Only root can do that, so for any other user this does
+    /// nothing.
     pub(super) fn give(owner: Option<Self>, path: &Path) -> Result<()> {
-        match owner.filter(|_| rustix::process::geteuid().is_root()) {
-            Some(Self { user, group }) => {
-                chown(path, Some(user), Some(group)).context("change the owner of", path)
-            }
-            None => Ok(()),
+        if rustix::process::geteuid().is_root()
+            && let Some(Self { user, group }) = owner
+        {
+            chown(path, Some(user), Some(group)).context("change the owner of", path)?;
         }
+        Ok(())
     }
 }
 
@@ -44,7 +48,8 @@ pub fn create_private(dir: &Path, owner: Option<Owner>) -> Result<()> {
             Owner::give(owner, &path)?;
         }
     }
-    // An interrupted run may have created some of them.
+
+    // Fsync all ancestors, because an interrupted run may have created some without an fsync.
     atomic::sync_path(dir.parent().unwrap_or(dir))
 }
 
@@ -60,10 +65,11 @@ pub fn write_private(path: &Path, bytes: &[u8], grant: impl FnOnce() -> Result<(
 pub fn copy_log(from: &Path, to: &Path, owner: Option<Owner>) -> Result<()> {
     create_private(to, owner)?;
     for name in names(from)? {
-        let (source, copy) = (from.join(&name), to.join(&name));
+        let source = from.join(&name);
+        let copy = to.join(&name);
         if fs::is_file(&source) {
             fs::copy(&source, &copy).context("write", &copy)?;
-            // The folder may be read-only.
+            // The copy has the mode of its source, which may be read-only.
             fs::set_mode(&copy, 0o644).context("write", &copy)?;
             Owner::give(owner, &copy)?;
             let file = File::open(&copy).context("write", &copy)?;
@@ -73,9 +79,9 @@ pub fn copy_log(from: &Path, to: &Path, owner: Option<Owner>) -> Result<()> {
     atomic::sync_dir(to)
 }
 
-/// The first path in `dir` that does not exist, and whose name is `start` and a number.
-pub(super) fn free_name(dir: &Path, start: &str) -> PathBuf {
-    let mut paths = (1..u32::MAX).map(|number| dir.join(format!("{start}{number}")));
+/// The first unused path in `dir` whose name is `prefix` followed by a number.
+pub(super) fn free_name(dir: &Path, prefix: &str) -> PathBuf {
+    let mut paths = (1..u32::MAX).map(|number| dir.join(format!("{prefix}{number}")));
     let free = paths.find(|path| !fs::exists(path) && fs::read_link(path).is_none());
     free.unwrap_or_default()
 }

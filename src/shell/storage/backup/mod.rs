@@ -1,4 +1,5 @@
-//! Directories that consist of one snapshot, their archive, and their way to a node.
+//! Backup and restore: builds a log directory from one snapshot, packs it into an archive, and
+//! installs it on a node.
 
 pub mod archive;
 pub mod files;

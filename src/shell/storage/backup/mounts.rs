@@ -5,40 +5,48 @@ use std::path::Path;
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::fs;
 
-/// A mount of a single file can have the device of its directory, so only this table shows it.
-const TABLE: &str = "/proc/self/mountinfo";
-/// The column with the mount point, from 0.
-const COLUMN: usize = 4;
+/// The kernel's table of mounts. Comparing devices is not enough, because a mount of a single file
+/// can have the device of its directory.
+const MOUNT_TABLE: &str = "/proc/self/mountinfo";
+/// The index of the column with the mount point in the table of mounts.
+const MOUNT_POINT_COLUMN: usize = 4;
 
-/// Refuses a mount point. Without the table, or on a simulated disk, every path passes.
+/// Refuses `path` if it is a mount point. Every path passes if there is no table of mounts, or on a
+/// simulated file system.
 pub(super) fn check_replaceable(path: &Path) -> Result<()> {
     if fs::is_mounted() {
         return Ok(());
     }
-    let table = std::fs::read(TABLE).unwrap_or_default();
-    // A rename follows the links in the directory, but not one in the last name.
+
+    let table = std::fs::read(MOUNT_TABLE).unwrap_or_default();
+    // A rename follows symbolic links in the directory, but not in the last component of the path.
     let dir = path.parent().and_then(|dir| dir.canonicalize().ok());
-    let real = dir.zip(path.file_name()).map(|(dir, name)| dir.join(name));
-    if !real.is_some_and(|real| lists(&String::from_utf8_lossy(&table), &real)) {
+    let resolved = dir.zip(path.file_name()).map(|(dir, name)| dir.join(name));
+    if !resolved.is_some_and(|resolved| is_mount_point(&String::from_utf8_lossy(&table), &resolved))
+    {
         return Ok(());
     }
-    let sentence = format!(
+
+    let message = format!(
         "{} is a mount point, and cannot be replaced",
         path.display()
     );
     let help = "mount its parent directory instead, or run this command where the path is not a \
         mount point. Nothing was changed.";
-    Err(StorageFault::new(FaultKind::Io, path, sentence).with_help(help))
+    Err(StorageFault::new(FaultKind::Io, path, message).with_help(help))
 }
 
-fn lists(table: &str, path: &Path) -> bool {
+fn is_mount_point(table: &str, path: &Path) -> bool {
+    // The table has these characters as octal escapes.
     let escape = |letter: char| match letter {
         ' ' | '\t' | '\n' | '\\' => format!("\\{:03o}", u32::from(letter)),
         _ => letter.to_string(),
     };
-    let wanted = String::from_iter(path.to_string_lossy().chars().map(escape));
-    let mut points = table.lines().filter_map(|line| line.split(' ').nth(COLUMN));
-    points.any(|point| point == wanted)
+    let escaped_path = String::from_iter(path.to_string_lossy().chars().map(escape));
+    let mut points = table
+        .lines()
+        .filter_map(|line| line.split(' ').nth(MOUNT_POINT_COLUMN));
+    points.any(|point| point == escaped_path)
 }
 
 #[cfg(test)]
@@ -49,9 +57,9 @@ mod tests {
     fn only_the_mount_point_itself_is_listed() {
         let table = "21 1 8:1 / / rw - ext4 /dev/sda1 rw\n\
                      22 21 8:1 /host/file /my\\040etc/file rw - ext4 /dev/sda1 rw\n";
-        assert!(lists(table, Path::new("/my etc/file")));
+        assert!(is_mount_point(table, Path::new("/my etc/file")));
         for other in ["/my etc", "/my etc/file2", "/host/file"] {
-            assert!(!lists(table, Path::new(other)), "{other}");
+            assert!(!is_mount_point(table, Path::new(other)), "{other}");
         }
     }
 

@@ -25,45 +25,56 @@ use crate::storage::snapshot::{self, SnapshotWriter};
 #[derive(Clone, Debug, Default)]
 pub struct Quorum {
     pub kraft_version: u16,
-    /// At kraft.version 0 only their ids, and none if the files do not name them.
+    /// The voters. At `kraft.version` 0 only their ids are known, and the list is empty if the
+    /// files do not name them.
     pub voters: Vec<VoterNode>,
     /// The epoch in `quorum-state`, which can be above that of the log.
     pub epoch: Epoch,
 }
 
 impl Quorum {
-    /// The quorum after the offset `last`.
+    /// Reads the quorum as it was after the record at offset `last`.
     pub fn read<'a>(path: impl Into<NamedPath<'a>>, last: Offset) -> Result<Self> {
         let source = Source::open(path)?;
-        // The file is optional here, and may be damaged.
+
+        // A static quorum lists its voters in `quorum-state`. The file may be missing or damaged.
         let state = quorum_state::read(&source.dir.join(QUORUM_STATE_FILE));
         let state = state.ok().flatten().unwrap_or_default();
         let mut quorum = Self {
             epoch: state.epoch,
             ..Self::default()
         };
-        quorum.set_static(&state.voters);
-        let base = source.replay(Target::Offset(last))?.checkpoint();
-        if let Some(file) = source.checkpoints.iter().find(|it| it.id() == base) {
+        quorum.set_static_voters(&state.voters);
+
+        // The control records of the snapshot, and then those of the log after it, override that.
+        let snapshot_id = source.replay(Target::Offset(last))?.checkpoint();
+        if let Some(file) = source
+            .checkpoints
+            .iter()
+            .find(|file| file.id() == snapshot_id)
+        {
             for record in snapshot::verify(file)?.control {
                 quorum.apply(record);
             }
         }
-        let offsets = base.unwrap_or_default().offset..=last;
+
+        let offsets = snapshot_id.unwrap_or_default().offset..=last;
         for item in source.walk_log() {
             if let (file, Item::Batch { batch, .. }) = item?
                 && batch.is_control()
                 && offsets.contains(&batch.base_offset())
             {
-                let records = wire_records(&file.path, &batch)?.into_iter();
-                records
-                    .filter_map(|(_, it)| control::from_wire(it))
-                    .for_each(|it| quorum.apply(it));
+                for (_, record) in wire_records(&file.path, &batch)? {
+                    if let Some(record) = control::from_wire(record) {
+                        quorum.apply(record);
+                    }
+                }
             }
         }
         Ok(quorum)
     }
 
+    /// Whether the voters come from `controller.quorum.voters`, and not from the log (KIP-853).
     pub const fn is_static(&self) -> bool {
         self.kraft_version == 0
     }
@@ -80,14 +91,14 @@ impl Quorum {
         }
     }
 
-    fn set_static(&mut self, ids: &[NodeId]) {
+    fn set_static_voters(&mut self, ids: &[NodeId]) {
         self.voters = ids.iter().copied().map(Self::voter).collect();
     }
 
     fn apply(&mut self, record: ControlRecord) {
         match record {
             ControlRecord::LeaderChange { voters, .. } if self.is_static() => {
-                self.set_static(&voters)
+                self.set_static_voters(&voters)
             }
             ControlRecord::LeaderChange { .. } => {}
             ControlRecord::KraftVersion(version) => self.kraft_version = version,
@@ -96,22 +107,25 @@ impl Quorum {
     }
 }
 
-/// Receives the records of a snapshot.
+/// A callback that receives the records of a snapshot.
 pub type Sink<'a> = &'a mut dyn FnMut(VersionedRecord);
 
 /// The content of a new log directory.
 pub struct Content<'a> {
+    /// The id of the directory's only snapshot.
     pub id: OffsetAndEpoch,
-    /// The time of the newest record.
+    /// The timestamp of the newest record that the snapshot covers.
     pub time: Timestamp,
     pub quorum: &'a Quorum,
-    /// `None` in a backup, which begins no new log.
+    /// The content of `kraftd-origin`. `None` for a backup, which begins no new log.
     pub run: Option<Run>,
+    /// Passes each metadata record of the snapshot to the given callback.
     pub records: &'a dyn Fn(Sink<'_>),
 }
 
 impl Content<'_> {
-    /// Writes the directory `root` durably. Only this user can enter what it creates.
+    /// Creates the log directory `root` and writes it durably. Only this user can enter the
+    /// directories that this creates.
     pub fn write(&self, root: &Path, identity: &MetaProperties) -> Result<()> {
         let dir = root.join(PARTITION_DIR);
         create_private(root, None)?;
@@ -119,36 +133,50 @@ impl Content<'_> {
         self.fill(root, identity)
     }
 
-    /// Writes the files into `root`, whose partition's directory is empty.
+    /// Writes the files into the log directory `root`, whose partition's directory must exist and
+    /// be empty.
     pub fn fill(&self, root: &Path, identity: &MetaProperties) -> Result<()> {
-        let (dir, quorum) = (root.join(PARTITION_DIR), self.quorum);
-        self.run.map_or(Ok(()), |run| run.write(&dir))?;
+        let dir = root.join(PARTITION_DIR);
+        if let Some(origin) = self.run {
+            origin.write(&dir)?;
+        }
         self.write_snapshot(&dir)?;
         let log = segment::log_path(&dir, self.id.offset);
         File::create(&log).context("create", &log)?;
         partition_metadata::write(&dir.join(PARTITION_METADATA_FILE))?;
-        // Without this file, the voters would wait for each other to recover their votes.
+
+        // Without `quorum-state`, each voter would take its vote for lost, and all would wait for
+        // each other to recover.
         let state = QuorumState {
-            epoch: self.id.epoch.max(quorum.epoch),
-            voters: quorum.voters.iter().map(|it| it.key.id).collect(),
-            kraft_version: quorum.kraft_version,
+            epoch: self.id.epoch.max(self.quorum.epoch),
+            voters: self
+                .quorum
+                .voters
+                .iter()
+                .map(|voter| voter.key.id)
+                .collect(),
+            kraft_version: self.quorum.kraft_version,
             ..QuorumState::default()
         };
         quorum_state::write(&dir.join(QUORUM_STATE_FILE), &state)?;
+
+        // `meta.properties` marks the directory as complete, so all else must be durable before it.
         atomic::sync_dir(root)?;
-        // Written last: a directory with this file is complete.
         identity.write(&root.join(META_PROPERTIES_FILE))
     }
 
     fn write_snapshot(&self, dir: &Path) -> Result<()> {
-        let control = match self.quorum.is_static() {
-            true => Vec::new(),
-            false => vec![
+        let control = if self.quorum.is_static() {
+            Vec::new()
+        } else {
+            vec![
                 control::to_wire(&ControlRecord::KraftVersion(self.quorum.kraft_version)),
                 control::to_wire(&ControlRecord::Voters(self.quorum.voters.clone())),
-            ],
+            ]
         };
         let mut writer = SnapshotWriter::create(dir, self.id, self.time, self.time, &control)?;
+
+        // The callback cannot stop the iteration, so it skips all records after an error.
         let mut pushed = Ok(());
         (self.records)(&mut |record| {
             if pushed.is_ok() {

@@ -1,8 +1,9 @@
 //! Replaces the metadata log of a node by one that `move` or `recover` has written.
 //!
-//! A node without a metadata log can start an empty cluster. So the new log is written beside the
-//! old one, and both change places in one step. Meanwhile a log has the name of a further partition
-//! of the metadata topic, which Java ignores. It refuses to start with other unknown folders.
+//! A node without a metadata log could start an empty cluster. So the new log is written beside the
+//! old one, and the two are swapped atomically. The log that is not in place is named like a
+//! further partition of the metadata topic. The Java controller ignores such a folder, but refuses
+//! to start with other unknown ones.
 
 use std::path::{Path, PathBuf};
 
@@ -18,47 +19,58 @@ use crate::storage::fs::lock::DirLock;
 use crate::storage::fs::{self, atomic};
 use crate::storage::listing::{PARTITION_DIR, REPLACED, names};
 
-/// The name of a log that is not in its place, before a number from 1.
-const WAITING: &str = "__cluster_metadata-";
+/// The name prefix of a log that is not in place: the new one before the swap, and the old one
+/// after it. A number from 1 on follows.
+const PARKED_LOG_PREFIX: &str = "__cluster_metadata-";
 
-/// All that `kraftd apply` writes for one node. A part that is `None` stays as it is, but becomes
-/// durable: an interrupted run may have written it.
+/// Everything that `kraftd apply` writes for one node. A part that is `None` stays as it is, but is
+/// fsynced, because an interrupted run may have written it.
 pub struct Replacement<'a> {
     /// The node's metadata log directory.
     pub root: &'a Path,
-    /// The node's `server.properties`, without links, so that a link keeps pointing to the file.
+    /// The path of the node's `server.properties` with links resolved, so that a link keeps
+    /// pointing to the file.
     pub config: &'a Path,
     pub owner: Option<Owner>,
-    /// The partition's directory of which the node gets a copy.
+    /// The partition's directory with the new log, of which the node gets a copy.
     pub log: Option<&'a Path>,
+    /// Whether to delete the node's `quorum-state`.
     pub forgets_vote: bool,
+    /// The node's new `meta.properties`.
     pub identity: Option<&'a MetaProperties>,
+    /// The node's new `server.properties`.
     pub file: Option<NewFile>,
 }
 
-/// Where the replaced files are now.
+/// The paths at which the replaced log and the replaced `server.properties` are kept.
 pub struct Kept {
-    /// If there are several, all but the old log are from an interrupted run.
+    /// The kept logs. If there are several, all but the node's old log are left from an interrupted
+    /// run.
     pub logs: Vec<PathBuf>,
+    /// The copy of the old `server.properties`, if it was replaced.
     pub file: Option<PathBuf>,
 }
 
 impl Replacement<'_> {
-    /// The log is replaced before the file, because an old file is harmless on the new log.
+    /// Replaces the node's files durably. The log comes before `server.properties`, because the old
+    /// config is harmless with the new log.
     pub fn write(&self) -> Result<Kept> {
         self.check_mounts()?;
         create_private(self.root, self.owner)?;
         let _lock = DirLock::acquire(self.root)?;
+
         staged::remove_temporaries(self.config);
         let stage = |file| Staged::write(self.config, file, self.owner);
         let staged = self.file.as_ref().map(stage).transpose()?;
+
         let logs = self.write_directory()?;
         let file = staged.map(Staged::finish).transpose()?.flatten();
         atomic::sync_path(self.config.parent().unwrap_or(self.config))?;
         Ok(Kept { logs, file })
     }
 
-    /// A rename that fails later would leave the node with a part of the changes.
+    /// Refuses to begin if a path to replace is a mount point. Its rename would fail halfway, and
+    /// leave the node with only a part of the changes.
     fn check_mounts(&self) -> Result<()> {
         let replaced = [
             self.file.as_ref().map(|_| self.config.to_path_buf()),
@@ -69,12 +81,15 @@ impl Replacement<'_> {
         paths.try_for_each(|path| check_replaceable(path))
     }
 
+    /// Makes the changes in the metadata log directory. Returns the paths of the kept logs.
     fn write_directory(&self) -> Result<Vec<PathBuf>> {
-        let (root, live) = (self.root, self.root.join(PARTITION_DIR));
+        let root = self.root;
+        let live = root.join(PARTITION_DIR);
         if let Some(from) = self.log {
             replace_log(root, from, self.owner)?;
         }
         atomic::sync_dir(root)?;
+
         if self.forgets_vote {
             atomic::remove(&live.join(QUORUM_STATE_FILE))?;
         }
@@ -83,35 +98,45 @@ impl Replacement<'_> {
             identity.write(&path)?;
             Owner::give(self.owner, &path)?;
         }
-        let kept = keep_old(root)?;
+
+        let kept = keep_parked_logs(root)?;
         atomic::sync_dir(&live)?;
         atomic::sync_dir(root).map(|()| kept)
     }
 }
 
+/// Copies the log in `from` beside the node's log, and swaps the two.
 fn replace_log(root: &Path, from: &Path, owner: Option<Owner>) -> Result<()> {
-    let (live, new) = (root.join(PARTITION_DIR), place_for_copy(root, from, owner)?);
+    let live = root.join(PARTITION_DIR);
+    let new = prepare_dir_for_copy(root, from, owner)?;
     if let Err(fault) = copy_log(from, &new, owner) {
-        // A full disk needs that space back. The fault above is the one to report.
+        // Delete the partial copy, in case the disk is full. The error of the copy is the one to
+        // report.
         let _ = fs::remove_dir_all(&new);
         return Err(fault);
     }
+
     let exchanged = fs::exchange(&new, &live);
     let swapped = match exchanged.as_ref().map_err(Errno::from_io_error) {
         Err(_) if !fs::exists(&live) => fs::rename(&new, &live),
-        // As on NFS.
+        // Some file systems, such as NFS, cannot swap atomically, so it takes two renames.
         Err(Some(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP)) => {
-            fs::rename(&live, &free_name(root, WAITING)).and_then(|()| fs::rename(&new, &live))
+            fs::rename(&live, &free_name(root, PARKED_LOG_PREFIX))
+                .and_then(|()| fs::rename(&new, &live))
         }
         _ => exchanged,
     };
     swapped.context("replace", &live)
 }
 
-/// Empties the copy of `from` that an interrupted run has left, or else finds a free name.
-fn place_for_copy(root: &Path, from: &Path, owner: Option<Owner>) -> Result<PathBuf> {
-    let Some(dir) = waiting(root)?.into_iter().find(|dir| is_copy(dir, from)) else {
-        return Ok(free_name(root, WAITING));
+/// Returns the directory into which to copy `from`. It reuses and empties a copy that an
+/// interrupted run has left, and otherwise picks an unused name.
+fn prepare_dir_for_copy(root: &Path, from: &Path, owner: Option<Owner>) -> Result<PathBuf> {
+    let Some(dir) = parked_logs(root)?
+        .into_iter()
+        .find(|dir| is_copy(dir, from))
+    else {
+        return Ok(free_name(root, PARKED_LOG_PREFIX));
     };
     for name in names(&dir)? {
         atomic::remove(&dir.join(name))?;
@@ -119,37 +144,41 @@ fn place_for_copy(root: &Path, from: &Path, owner: Option<Owner>) -> Result<Path
     Owner::give(owner, &dir).map(|()| dir)
 }
 
-/// Whether `from` has all that `dir` has. A power cut can leave zeros in the place of any bytes.
+/// Whether `dir` is a complete or partial copy of `from`, so that deleting it loses nothing. A
+/// power cut can leave zeros in place of any bytes.
 fn is_copy(dir: &Path, from: &Path) -> bool {
-    let is_part = |name: &String| {
+    let is_partial_copy = |name: &String| {
         let read = |parent: &Path| fs::read(&parent.join(name));
         let files = read(from).and_then(|whole| Ok((read(dir)?, whole)));
         files.is_ok_and(|(part, whole)| {
             let mut pairs = part.iter().zip(&whole);
-            part.len() <= whole.len() && pairs.all(|(own, right)| own == right || *own == 0)
+            part.len() <= whole.len()
+                && pairs.all(|(copied, original)| copied == original || *copied == 0)
         })
     };
-    // Through a link, the files could be those of `from` itself.
-    fs::read_link(dir).is_none() && names(dir).is_ok_and(|all| all.iter().all(is_part))
+
+    // If `dir` is a symbolic link, its files could be those of `from` itself.
+    fs::read_link(dir).is_none() && names(dir).is_ok_and(|files| files.iter().all(is_partial_copy))
 }
 
-/// The logs that are not in their place.
-fn waiting(root: &Path) -> Result<Vec<PathBuf>> {
-    let found = names(root)?.into_iter().filter(|name| {
-        let number = name.strip_prefix(WAITING).map(str::parse::<u32>);
+/// The logs in `root` that are not in place, named `__cluster_metadata-N` with N from 1 on.
+fn parked_logs(root: &Path) -> Result<Vec<PathBuf>> {
+    let parked = names(root)?.into_iter().filter(|name| {
+        let number = name.strip_prefix(PARKED_LOG_PREFIX).map(str::parse::<u32>);
         matches!(number, Some(Ok(1..)))
     });
-    Ok(found.map(|name| root.join(name)).collect())
+    Ok(parked.map(|name| root.join(name)).collect())
 }
 
 /// Moves the replaced log, and what an interrupted run has left, into the partition's directory.
 /// Returns their new paths.
-fn keep_old(root: &Path) -> Result<Vec<PathBuf>> {
-    let (live, mut kept) = (root.join(PARTITION_DIR), Vec::new());
-    for old in waiting(root)? {
-        let place = free_name(&live, REPLACED);
-        fs::rename(&old, &place).context("rename", &old)?;
-        kept.push(place);
+fn keep_parked_logs(root: &Path) -> Result<Vec<PathBuf>> {
+    let live = root.join(PARTITION_DIR);
+    let mut kept = Vec::new();
+    for old in parked_logs(root)? {
+        let target = free_name(&live, REPLACED);
+        fs::rename(&old, &target).context("rename", &old)?;
+        kept.push(target);
     }
     Ok(kept)
 }

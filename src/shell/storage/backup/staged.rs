@@ -1,4 +1,4 @@
-//! Replaces a node's `server.properties` in one step, and keeps the old one beside it.
+//! Replaces a node's `server.properties` atomically, and keeps a copy of the old one beside it.
 
 use std::fs::Metadata;
 use std::os::unix::fs::{MetadataExt as _, chown};
@@ -11,40 +11,44 @@ use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::{self, atomic};
 use crate::storage::listing::REPLACED;
 
-/// The ends of the names of the new file, and of the copy of the old one, until they are complete.
-const NEW: &str = "kraftd-new";
-const OLD: &str = "kraftd-old";
+/// The extension of the new file until it is renamed into place.
+const NEW_EXTENSION: &str = "kraftd-new";
+/// The extension of the old file's copy until it is complete.
+const OLD_EXTENSION: &str = "kraftd-old";
 
 const POSIX_ACL: &str = "system.posix_acl_access";
-/// Further attributes that decide who may read a file.
-const LABELS: [&str; 2] = ["system.nfs4_acl", "security.selinux"];
-/// Linux's limit for the value of an attribute.
+/// The extended attributes, besides the POSIX ACL, that decide who may read a file.
+const ACCESS_ATTRIBUTES: [&str; 2] = ["system.nfs4_acl", "security.selinux"];
+/// Linux's size limit for the value of an extended attribute.
 const ATTRIBUTE_BYTES_MAX: usize = 65_536;
 
-/// The content of a node's new file.
+/// The content of a node's new `server.properties`.
 pub struct NewFile {
     pub bytes: Vec<u8>,
-    /// It has a secret that the present file lacks.
+    /// Whether the new file has a secret that the current one lacks.
     pub has_new_secret: bool,
 }
 
-/// The new file of a node, beside the place that it will take. Dropping deletes it.
+/// A new `server.properties` that is written under a temporary name, beside the file that it will
+/// replace. Dropping this deletes it.
 pub(super) struct Staged<'a> {
     temporary: PathBuf,
-    place: &'a Path,
+    target: &'a Path,
 }
 
 impl<'a> Staged<'a> {
-    /// The file keeps the owner, mode and ACL of the present one, unless every user could then read
-    /// a new secret. Otherwise only the `owner` of the node can read it.
-    pub(super) fn write(place: &'a Path, file: &NewFile, owner: Option<Owner>) -> Result<Self> {
-        create_private(place.parent().unwrap_or(place), owner)?;
-        let temporary = place.with_added_extension(NEW);
-        let staged = Self { temporary, place };
+    /// Writes the new file under its temporary name. It gets the owner, mode and ACL of the current
+    /// file. If there is none, or if every user could then read a new secret, only the node's
+    /// `owner` can read it.
+    pub(super) fn write(target: &'a Path, file: &NewFile, owner: Option<Owner>) -> Result<Self> {
+        create_private(target.parent().unwrap_or(target), owner)?;
+        let temporary = target.with_added_extension(NEW_EXTENSION);
+        let staged = Self { temporary, target };
+
         let is_public = |old: &Metadata| old.mode() & 0o004 != 0;
-        let grant = || match fs::ownership(place) {
+        let grant = || match fs::ownership(target) {
             Some(old) if !(file.has_new_secret && is_public(&old)) => {
-                copy_access(place, &old, &staged.temporary)
+                copy_access(target, &old, &staged.temporary)
             }
             _ => Owner::give(owner, &staged.temporary),
         };
@@ -52,71 +56,80 @@ impl<'a> Staged<'a> {
         Ok(staged)
     }
 
-    /// Returns the path of the old file. The caller makes the name of the new one durable.
+    /// Keeps a copy of the current file, and renames the new one into place. Returns the path of
+    /// the copy. The caller must fsync the directory.
     pub(super) fn finish(self) -> Result<Option<PathBuf>> {
-        let place = self.place;
-        let kept = fs::exists(place).then(|| beside(place, REPLACED));
+        let target = self.target;
+        let kept = fs::exists(target).then(|| unused_name_beside(target, REPLACED));
         if let Some(copy) = &kept {
-            let (part, old) = (place.with_added_extension(OLD), fs::ownership(place));
-            let grant = || old.map_or(Ok(()), |old| copy_access(place, &old, &part));
-            write_private(&part, &fs::read(place).context("read", place)?, grant)?;
+            let part = target.with_added_extension(OLD_EXTENSION);
+            let old = fs::ownership(target);
+            let grant = || old.map_or(Ok(()), |old| copy_access(target, &old, &part));
+            write_private(&part, &fs::read(target).context("read", target)?, grant)?;
             fs::rename(&part, copy).context("rename", &part)?;
             atomic::sync_path(copy.parent().unwrap_or(copy))?;
         }
-        fs::rename(&self.temporary, place).context("replace", place)?;
+
+        fs::rename(&self.temporary, target).context("replace", target)?;
         Ok(kept)
     }
 }
 
 impl Drop for Staged<'_> {
     fn drop(&mut self) {
-        remove_temporaries(self.place);
+        remove_temporaries(self.target);
     }
 }
 
-/// Deletes what an unfinished replacement of `place` has left. The caller has locked the node.
-pub(super) fn remove_temporaries(place: &Path) {
-    for end in [NEW, OLD] {
-        // A file that stays is harmless, or makes the next write fail.
-        let _ = fs::remove_file(&place.with_added_extension(end));
+/// Deletes the temporary files that an unfinished replacement of `target` has left. The caller must
+/// hold the node's lock.
+pub(super) fn remove_temporaries(target: &Path) {
+    for extension in [NEW_EXTENSION, OLD_EXTENSION] {
+        // An error can be ignored: the file is harmless, or the next write reports it.
+        let _ = fs::remove_file(&target.with_added_extension(extension));
     }
 }
 
-fn copy_access(source: &Path, from: &Metadata, to: &Path) -> Result<()> {
-    // Only root can keep the user. Any other user is the one that runs the node.
-    let _ = chown(to, Some(from.uid()), Some(from.gid()))
-        .or_else(|_| chown(to, None, Some(from.gid())));
-    // With an ACL, the group's bits of the mode are its mask. Alone, they would grant too much.
-    match attribute(source, POSIX_ACL) {
+/// Gives the file `to` the owner, ACL and mode of `source`.
+fn copy_access(source: &Path, source_metadata: &Metadata, to: &Path) -> Result<()> {
+    // Only root can keep the owning user. Any other user is the one that runs the node, so keeping
+    // the group is enough.
+    let _ = chown(to, Some(source_metadata.uid()), Some(source_metadata.gid()))
+        .or_else(|_| chown(to, None, Some(source_metadata.gid())));
+
+    // With an ACL, the group bits of the mode are the ACL's mask. Without the ACL, they would grant
+    // the group too much.
+    match read_attribute(source, POSIX_ACL) {
         Some(acl) => {
             setxattr(to, POSIX_ACL, &acl, XattrFlags::empty()).context("set the ACL of", to)?;
         }
-        None if attribute(to, POSIX_ACL).is_some() => {
+        None if read_attribute(to, POSIX_ACL).is_some() => {
             removexattr(to, POSIX_ACL).context("remove the inherited ACL of", to)?;
         }
         None => {}
     }
-    fs::set_mode(to, from.mode() & 0o777).context("change the mode of", to)?;
-    for name in LABELS {
-        if let Some(value) = attribute(source, name) {
-            // Many file systems show a value that no user may set.
+    fs::set_mode(to, source_metadata.mode() & 0o777).context("change the mode of", to)?;
+
+    for name in ACCESS_ATTRIBUTES {
+        if let Some(value) = read_attribute(source, name) {
+            // Many file systems report a value that no user may set, so an error is ignored.
             let _ = setxattr(to, name, &value, XattrFlags::empty());
         }
     }
     Ok(())
 }
 
-fn attribute(path: &Path, name: &str) -> Option<Vec<u8>> {
+fn read_attribute(path: &Path, name: &str) -> Option<Vec<u8>> {
     let mut value = vec![0_u8; ATTRIBUTE_BYTES_MAX];
     let length = getxattr(path, name, value.as_mut_slice()).ok()?;
     value.truncate(length);
     Some(value)
 }
 
-/// A free name in the directory of `file`, such as `server.properties.replaced-1`.
-fn beside(file: &Path, kind: &str) -> PathBuf {
+/// An unused name in the directory of `file`, such as `server.properties.replaced-1`.
+fn unused_name_beside(file: &Path, suffix: &str) -> PathBuf {
     let name = file.file_name().unwrap_or_default().to_string_lossy();
-    free_name(file.parent().unwrap_or(file), &format!("{name}.{kind}"))
+    free_name(file.parent().unwrap_or(file), &format!("{name}.{suffix}"))
 }
 
 #[cfg(test)]
@@ -162,7 +175,7 @@ mod tests {
             };
             let kept = Staged::write(&place, &new, None).unwrap().finish().unwrap();
             for file in [place, kept.unwrap()] {
-                assert_eq!(attribute(&file, POSIX_ACL), has_own.then(acl));
+                assert_eq!(read_attribute(&file, POSIX_ACL), has_own.then(acl));
             }
         }
     }

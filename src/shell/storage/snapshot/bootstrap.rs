@@ -1,8 +1,9 @@
-//! The first records of a cluster, which `format` left for its first controller.
+//! The bootstrap records of a cluster, which `format` left for its first controller.
 //!
-//! Releases up to 4.3 wrote them to `bootstrap.checkpoint` beside the partition's directory; 4.4
-//! writes them to the snapshot 0-0 inside (KIP-1170), where the voters have been since KIP-853. The
-//! metadata records of 0-0, if there are any, replace those of the other file.
+//! Releases up to 4.3 wrote them to `bootstrap.checkpoint` beside the partition's directory. 4.4
+//! writes them to the bootstrap snapshot (offset 0, epoch 0) inside it (KIP-1170), where the voters
+//! have been since KIP-853. If that snapshot has metadata records, they replace those of the other
+//! file.
 
 use std::path::Path;
 
@@ -19,25 +20,28 @@ use crate::storage::listing::PARTITION_DIR;
 use crate::storage::reader::scan::wire_records;
 use crate::storage::snapshot;
 
-/// The file of older releases.
+/// The file in which releases up to 4.3 store the bootstrap records.
 pub const BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";
 
-/// There are few bootstrap records, so a larger file is invalid.
+/// The maximum size of a bootstrap file. There are few bootstrap records, so a larger file is
+/// invalid.
 const BYTES_MAX: u64 = 64 << 20;
 
-/// The content of both files.
+/// The combined content of `bootstrap.checkpoint` and the bootstrap snapshot.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Bootstrap {
-    /// Metadata records in order; empty when this node was formatted without any.
+    /// The metadata records in order. Empty if this node was formatted without any.
     pub records: Vec<VersionedRecord>,
-    /// `kraft.version` and voters of 0-0.
+    /// The control records of the bootstrap snapshot: `kraft.version` and the voters.
     pub control: Vec<ControlRecord>,
-    /// The metadata records come from 0-0, not from the file of older releases.
+    /// Whether the metadata records come from the bootstrap snapshot, and not from
+    /// `bootstrap.checkpoint`.
     pub is_from_snapshot: bool,
 }
 
 impl Bootstrap {
-    /// The records of `format`, or the newest metadata.version as in Java.
+    /// The records that `format` wrote. Without any, a record with the latest production
+    /// `metadata.version`, which is also the Java controller's default.
     pub fn records_or_default(&self) -> Vec<VersionedRecord> {
         if !self.records.is_empty() {
             return self.records.clone();
@@ -51,8 +55,8 @@ impl Bootstrap {
     }
 }
 
-/// Loads the bootstrap records in `metadata_log_dir`. An empty 0-0 is ignored: its content is in
-/// the log.
+/// Loads the bootstrap records in `metadata_log_dir`. An empty bootstrap snapshot is ignored,
+/// because its content is in the log.
 ///
 /// # Errors
 /// `Damaged` when a file is not a snapshot, `Unsupported` for records of a later release.
@@ -98,28 +102,32 @@ fn read(path: &Path, file: &SnapshotFile) -> Result<(Vec<VersionedRecord>, Vec<C
         warn!("Ignoring the empty bootstrap snapshot {}", path.display());
         return Ok((Vec::new(), Vec::new()));
     }
+
     if file.bytes() > BYTES_MAX {
-        let sentence = format!(
+        let message = format!(
             "{} has {} bytes, too many for bootstrap records.",
             path.display(),
             file.bytes()
         );
-        return Err(StorageFault::new(FaultKind::Damaged, path, sentence));
+        return Err(StorageFault::new(FaultKind::Damaged, path, message));
     }
-    let unreadable = |what: &dyn std::fmt::Display| {
-        let sentence = format!(
-            "{} has a record that this release cannot read: {what}.",
+
+    let unreadable = |reason: &dyn std::fmt::Display| {
+        let message = format!(
+            "{} has a record that this release cannot read: {reason}.",
             path.display()
         );
-        StorageFault::new(FaultKind::Unsupported, path, sentence)
+        StorageFault::new(FaultKind::Unsupported, path, message)
     };
-    let (mut records, mut control) = (Vec::new(), Vec::new());
+
+    let mut records = Vec::new();
+    let mut control = Vec::new();
     for batch in file.batches() {
         let batch = batch?;
         if batch.is_control() {
-            let found = wire_records(path, &batch)?;
-            let found = found.into_iter().map(|(_, record)| record);
-            control.extend(found.filter_map(control::from_wire));
+            let decoded = wire_records(path, &batch)?;
+            let decoded = decoded.into_iter().map(|(_, record)| record);
+            control.extend(decoded.filter_map(control::from_wire));
             continue;
         }
         for (_, record) in batch.metadata_records() {

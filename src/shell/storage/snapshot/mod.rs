@@ -1,8 +1,9 @@
 //! Checkpoint files: a snapshot of the metadata at an offset (KIP-630).
 //!
-//! A control batch with the header (and `kraft.version` and voters), data batches, a control batch
-//! with the footer. The offsets inside start at 0 and are unrelated to those of the log; every
-//! batch has the epoch of the snapshot's id. A file without a footer is not a snapshot.
+//! A checkpoint has a control batch with the header (and with `kraft.version` and the voters), then
+//! data batches, then a control batch with the footer. The offsets inside start at 0 and are
+//! unrelated to those of the log. Every batch has the epoch of the snapshot's id. A file without a
+//! footer is not a snapshot.
 
 pub mod bootstrap;
 pub(super) mod pace;
@@ -43,11 +44,11 @@ pub fn path(dir: &Path, id: OffsetAndEpoch) -> PathBuf {
 #[derive(Debug)]
 pub struct SnapshotFile(MetadataFile);
 
-/// The content of a checkpoint without its metadata records.
+/// What a checkpoint contains besides its metadata records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
     pub control: Vec<ControlRecord>,
-    /// Timestamp of the newest record that the snapshot covers, from its header.
+    /// The timestamp of the newest record that the snapshot covers, from its header.
     pub last_timestamp: Timestamp,
 }
 
@@ -81,7 +82,8 @@ impl SnapshotFile {
         self.0.bytes
     }
 
-    /// The timestamp in the header, without checking the rest; `None` when it cannot be read.
+    /// Reads the timestamp from the snapshot's header, without checking the rest of the file.
+    /// `None` if the header cannot be read.
     pub fn last_timestamp(&self) -> Option<Timestamp> {
         let batch = self.batches().next()?.ok()?;
         let records = wire_records(&self.0.path, &batch).ok()?;
@@ -93,7 +95,8 @@ impl SnapshotFile {
         }
     }
 
-    /// The batches. After the last one without an error, the whole snapshot is valid.
+    /// Iterates over the batches, and ends after the first error. The snapshot is valid only if the
+    /// iterator ends without one.
     pub fn batches(&self) -> impl Iterator<Item = Result<Batch>> {
         let mut walk = Walk::new(slice::from_ref(&self.0), None);
         let mut has_failed = false;
@@ -120,14 +123,19 @@ impl SnapshotFile {
         verify(&self.0)
     }
 
-    /// Up to `bytes_max` bytes from `position`, not aligned to batches.
+    /// Reads up to `bytes_max` bytes from `position` for a FetchSnapshot response. The chunk need
+    /// not end with a batch.
     pub fn read(&self, position: i64, bytes_max: usize) -> Result<SnapshotChunk> {
         let size = self.bytes();
-        let Some(position) = u64::try_from(position).ok().filter(|it| *it < size) else {
+        let Some(position) = u64::try_from(position)
+            .ok()
+            .filter(|position| *position < size)
+        else {
             return Ok(SnapshotChunk::OutOfRange);
         };
-        let left = usize::try_from(size - position).unwrap_or(usize::MAX);
-        let mut buffer = vec![0; left.min(bytes_max).min(BATCH_BYTES_MAX)];
+
+        let bytes_left = usize::try_from(size - position).unwrap_or(usize::MAX);
+        let mut buffer = vec![0; bytes_left.min(bytes_max).min(BATCH_BYTES_MAX)];
         self.0
             .file
             .read_exact_at(&mut buffer, position)
@@ -141,12 +149,12 @@ fn damaged(damage: &Damage) -> StorageFault {
     StorageFault::from_clause(FaultKind::Damaged, &damage.path, &damage.sentence)
 }
 
-/// See [`SnapshotFile::verify`].
+/// Checks a whole checkpoint like [`SnapshotFile::verify`], for a file that is already open.
 pub(crate) fn verify(file: &MetadataFile) -> Result<Summary> {
     summarize(file)?.map_err(|damage| damaged(&damage))
 }
 
-/// Reads a whole checkpoint. Returns the first damage if it is not valid.
+/// Reads a whole checkpoint. Returns its summary, or the first damage if it is not valid.
 pub(crate) fn summarize(file: &MetadataFile) -> Result<std::result::Result<Summary, Box<Damage>>> {
     let mut summary = Summary::default();
     for item in Walk::new(slice::from_ref(file), None) {
@@ -157,6 +165,7 @@ pub(crate) fn summarize(file: &MetadataFile) -> Result<std::result::Result<Summa
         if !batch.is_control() {
             continue;
         }
+
         for (_, record) in wire_records(&file.path, &batch)? {
             if let wire::ControlRecord::SnapshotHeader(header) = &record {
                 summary.last_timestamp = Timestamp(header.last_contained_log_timestamp);
@@ -167,24 +176,24 @@ pub(crate) fn summarize(file: &MetadataFile) -> Result<std::result::Result<Summa
     Ok(Ok(summary))
 }
 
-/// Records in one batch of a snapshot.
+/// The most records in one batch of a snapshot that a running node writes.
 const BATCH_RECORDS_MAX: u32 = 1024;
 
 /// The result of writing a snapshot.
 #[derive(Debug)]
 pub(crate) enum Outcome {
-    /// It is durable under its name and has this size.
+    /// The snapshot is durable under its final name, and has this size in bytes.
     Written(u64),
-    /// It was cancelled and left no file.
+    /// The write was cancelled and left no file.
     Cancelled,
-    /// It could not be written and left no file.
+    /// The snapshot could not be written, and no file is left.
     Failed(StorageFault),
 }
 
-/// Writes a whole snapshot.
+/// Writes a whole snapshot durably, slowed down by `pace`.
 ///
 /// # Errors
-/// When the directory cannot be synced: the file may or may not survive a power cut.
+/// When the directory cannot be fsynced. The file may then not survive a power cut.
 pub(crate) fn write(dir: &Path, order: &SnapshotOrder, pace: Pace) -> Result<Outcome> {
     if pace.is_cancelled() {
         return Ok(Outcome::Cancelled);
@@ -196,8 +205,8 @@ pub(crate) fn write(dir: &Path, order: &SnapshotOrder, pace: Pace) -> Result<Out
     }
 }
 
-/// Writes the file without syncing the directory. Returns its size, or `None` when it was
-/// cancelled. An error leaves no file.
+/// Writes and renames the file, but does not fsync the directory. Returns the file's size, or
+/// `None` if the write was cancelled. An error leaves no file.
 fn write_unsynced(dir: &Path, order: &SnapshotOrder, mut pace: Pace) -> Result<Option<u64>> {
     let SnapshotOrder {
         id,
@@ -208,14 +217,18 @@ fn write_unsynced(dir: &Path, order: &SnapshotOrder, mut pace: Pace) -> Result<O
         bytes_expected,
     } = order;
     let mut writer = SnapshotWriter::create(dir, *id, *last_timestamp, *timestamp, control)?;
-    let mut goes_on = writer.check_space(*bytes_expected).map(|()| true);
+
+    // The callback cannot stop the iteration, so it skips all records after an error or a
+    // cancellation.
+    let mut should_continue = writer.check_space(*bytes_expected).map(|()| true);
     content.records(&mut |record| {
-        if matches!(goes_on, Ok(true)) {
+        if matches!(should_continue, Ok(true)) {
             let pushed = writer.push(&record);
-            goes_on = pushed.and_then(|()| writer.keep_pace(*bytes_expected, &mut pace));
+            should_continue = pushed.and_then(|()| writer.throttle(*bytes_expected, &mut pace));
         }
     });
-    if !goes_on? || pace.is_cancelled() {
+
+    if !should_continue? || pace.is_cancelled() {
         return Ok(None);
     }
     writer.finish_unsynced().map(Some)
@@ -227,17 +240,19 @@ pub struct SnapshotWriter {
     dir: PathBuf,
     id: OffsetAndEpoch,
     temporary: TemporaryFile,
+    /// The timestamp that every batch of the snapshot gets.
     timestamp: Timestamp,
     out: BufWriter<File>,
     batch: BatchBuilder,
-    value: Vec<u8>,
-    /// Size of the file, with the bytes buffered in `out`.
+    /// The buffer into which each record is encoded, kept to avoid allocations.
+    record_buffer: Vec<u8>,
+    /// The size of the file so far, including the bytes that `out` still buffers.
     bytes: u64,
 }
 
 impl SnapshotWriter {
-    /// Starts the snapshot `id` in `dir`, which must exist. The header has `last_timestamp`, every
-    /// batch has `timestamp`; `control` has `kraft.version` and voters, if any.
+    /// Starts the snapshot `id` in `dir`, which must exist. `last_timestamp` goes into the header,
+    /// and `timestamp` into every batch. `control` has `kraft.version` and the voters, if any.
     pub fn create(
         dir: &Path,
         id: OffsetAndEpoch,
@@ -247,6 +262,7 @@ impl SnapshotWriter {
     ) -> Result<Self> {
         let name = checkpoint_name(id);
         let (temporary, file) = TemporaryFile::create(dir.join(format!("{name}.part")))?;
+
         let mut writer = Self {
             dir: dir.to_path_buf(),
             id,
@@ -254,9 +270,10 @@ impl SnapshotWriter {
             timestamp,
             out: BufWriter::with_capacity(1 << 17, file),
             batch: BatchBuilder::control(Offset::ZERO, id.epoch, timestamp),
-            value: Vec::new(),
+            record_buffer: Vec::new(),
             bytes: 0,
         };
+
         let header = SnapshotHeader {
             version: 0,
             last_contained_log_timestamp: last_timestamp.0,
@@ -272,49 +289,53 @@ impl SnapshotWriter {
 
     /// Adds a metadata record, in a new batch when the current one is full.
     pub fn push(&mut self, record: &VersionedRecord) -> Result<()> {
-        self.value.clear();
+        self.record_buffer.clear();
         record
-            .encode_into(&mut self.value)
-            .map_err(|fault| self.unwritable(&fault))?;
-        if self.batch.size_with(None, Some(self.value.len())) > BATCH_BYTES_MAX {
+            .encode_into(&mut self.record_buffer)
+            .map_err(|fault| self.encoding_error(&fault))?;
+
+        if self.batch.size_with(None, Some(self.record_buffer.len())) > BATCH_BYTES_MAX {
             self.end_batch()?;
         }
-        self.batch.push(None, Some(&self.value));
+        self.batch.push(None, Some(&self.record_buffer));
         Ok(())
     }
 
-    /// Ends the batch; the next record starts another.
+    /// Writes the current batch, if it has records. The next record starts a new one.
     pub fn end_batch(&mut self) -> Result<()> {
         if self.batch.is_empty() {
             return Ok(());
         }
-        let next = self.batch.next_offset();
-        let following = BatchBuilder::data(next, self.id.epoch, self.timestamp);
-        let batch = std::mem::replace(&mut self.batch, following).build();
+
+        let next_offset = self.batch.next_offset();
+        let next_batch = BatchBuilder::data(next_offset, self.id.epoch, self.timestamp);
+        let batch = std::mem::replace(&mut self.batch, next_batch).build();
         self.bytes += batch.size() as u64;
         self.out
             .write_all(batch.bytes())
             .context("write", self.temporary.path())
     }
 
-    /// Checks that the rest of the expected bytes leaves enough space for the log.
+    /// Checks that the disk has space for the rest of the snapshot, and still some for the log.
     fn check_space(&self, bytes_expected: u64) -> Result<()> {
-        let left = bytes_expected.saturating_sub(self.bytes);
+        let bytes_left = bytes_expected.saturating_sub(self.bytes);
         space::check(
             self.out.get_ref(),
             self.temporary.path(),
-            left,
+            bytes_left,
             space::MINIMUM,
         )
     }
 
-    /// Ends a full batch and pauses if that is due. False when the snapshot was cancelled.
-    fn keep_pace(&mut self, bytes_expected: u64, pace: &mut Pace) -> Result<bool> {
+    /// Ends the current batch if it is full, and pauses if that is due. Returns false if the
+    /// snapshot was cancelled.
+    fn throttle(&mut self, bytes_expected: u64, pace: &mut Pace) -> Result<bool> {
         if self.batch.count() < BATCH_RECORDS_MAX {
             return Ok(true);
         }
         self.end_batch()?;
         self.check_space(bytes_expected)?;
+
         if pace.is_due(self.bytes) {
             self.out.flush().context("write", self.temporary.path())?;
             return Ok(!pace.pause(self.out.get_ref(), self.bytes));
@@ -326,7 +347,7 @@ impl SnapshotWriter {
     /// size.
     ///
     /// # Errors
-    /// When any of that fails. The file is left only if the sync of the directory failed.
+    /// When any of that fails. The file is left only if the fsync of the directory failed.
     pub fn finish(self) -> Result<u64> {
         let dir = self.dir.clone();
         let bytes = self.finish_unsynced()?;
@@ -334,13 +355,14 @@ impl SnapshotWriter {
         Ok(bytes)
     }
 
-    /// [`Self::finish`] without the sync of the directory. An error leaves no file.
+    /// Like [`Self::finish`], but does not fsync the directory. An error leaves no file.
     fn finish_unsynced(mut self) -> Result<u64> {
         self.end_batch()?;
-        let next = self.batch.next_offset();
-        self.batch = BatchBuilder::control(next, self.id.epoch, self.timestamp);
+        let next_offset = self.batch.next_offset();
+        self.batch = BatchBuilder::control(next_offset, self.id.epoch, self.timestamp);
         self.push_control(&SnapshotFooter::default().into())?;
         self.end_batch()?;
+
         self.out.flush().context("write", self.temporary.path())?;
         self.temporary
             .finish(self.out.get_ref(), &path(&self.dir, self.id))?;
@@ -350,14 +372,14 @@ impl SnapshotWriter {
     fn push_control(&mut self, record: &wire::ControlRecord) -> Result<()> {
         self.batch
             .push_control(record)
-            .map_err(|fault| self.unwritable(&fault))
+            .map_err(|fault| self.encoding_error(&fault))
     }
 
-    fn unwritable(&self, fault: &RecordFault) -> StorageFault {
-        let sentence = format!(
+    fn encoding_error(&self, fault: &RecordFault) -> StorageFault {
+        let message = format!(
             "{} cannot be written: {fault}.",
             self.temporary.path().display()
         );
-        StorageFault::new(FaultKind::Unsupported, self.temporary.path(), sentence)
+        StorageFault::new(FaultKind::Unsupported, self.temporary.path(), message)
     }
 }

@@ -1,8 +1,8 @@
-//! Slows down the writing of a snapshot, and cancels it.
+//! Throttles and cancels the writing of a snapshot.
 //!
-//! No request waits for a snapshot, but requests wait for the log. A sync of the log waits for the
-//! unwritten pages of a large file, and with few cores a request waits for the thread that encodes
-//! the snapshot. So the writer sends its pages to the disk in portions and pauses after each.
+//! No request waits for a snapshot, but requests wait for the log. An fsync of the log waits for
+//! the dirty pages of a large file, and with few cores a request waits for the thread that encodes
+//! the snapshot. So the writer sends its pages to the disk in portions, and pauses after each.
 
 use std::convert::Infallible;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, TryRecvError, channel};
@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use crate::storage::fs::File;
 
-/// Bytes between two pauses.
+/// The number of bytes that are written between two pauses.
 const PORTION_BYTES: u64 = 1 << 20;
-/// About three times as long as a portion takes: a million partitions need 2 seconds.
+/// The pause after each portion, about three times as long as writing one takes. A snapshot of a
+/// million partitions then takes 2 seconds.
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// Cancels the snapshot when it is dropped.
@@ -22,18 +23,21 @@ pub(crate) struct CancelOnDrop(
     Sender<Infallible>,
 );
 
-/// The writer's side.
+/// Tells the writer of a snapshot when to pause, and whether the snapshot was cancelled.
 #[derive(Debug)]
 pub(crate) struct Pace {
     cancelled: Receiver<Infallible>,
-    /// Bytes of the file at the last pause.
-    sent: u64,
+    /// The size of the file at the last pause.
+    bytes_at_last_pause: u64,
 }
 
-/// Both sides, for one snapshot.
+/// Creates the handle that cancels a snapshot, and the [`Pace`] for its writer.
 pub(crate) fn pace() -> (CancelOnDrop, Pace) {
     let (sender, cancelled) = channel();
-    let pace = Pace { cancelled, sent: 0 };
+    let pace = Pace {
+        cancelled,
+        bytes_at_last_pause: 0,
+    };
     (CancelOnDrop(sender), pace)
 }
 
@@ -42,17 +46,19 @@ impl Pace {
         self.cancelled.try_recv() == Err(TryRecvError::Disconnected)
     }
 
-    /// Whether a portion is complete when the file has `bytes` bytes.
+    /// Whether a pause is due, now that the file has reached the size `bytes`.
     pub(super) const fn is_due(&self, bytes: u64) -> bool {
-        bytes - self.sent >= PORTION_BYTES
+        bytes - self.bytes_at_last_pause >= PORTION_BYTES
     }
 
-    /// Starts writing the last portion to the disk and pauses. True when the snapshot was
+    /// Starts the writeback of the last portion and pauses. Returns true if the snapshot was
     /// cancelled.
     pub(super) fn pause(&mut self, file: &File, bytes: u64) -> bool {
-        // If the system ignores the advice, the sync at the end writes the pages.
-        file.evict(self.sent, bytes - self.sent);
-        self.sent = bytes;
+        // If the kernel ignores the advice, the final fsync writes the pages.
+        file.evict(self.bytes_at_last_pause, bytes - self.bytes_at_last_pause);
+        self.bytes_at_last_pause = bytes;
+
+        // A simulation must not wait in real time.
         match file {
             File::Real(_) => {
                 self.cancelled.recv_timeout(PAUSE) == Err(RecvTimeoutError::Disconnected)

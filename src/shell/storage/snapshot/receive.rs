@@ -1,5 +1,5 @@
-//! A snapshot from another node (KIP-630, FetchSnapshot): parts are written to a temporary file,
-//! which is checked and renamed when it is complete.
+//! Stores a snapshot that is fetched from another node (KIP-630, FetchSnapshot). Its parts are
+//! written to a temporary file, which is checked and renamed when it is complete.
 
 use std::cmp::Ordering;
 use std::path::Path;
@@ -13,7 +13,7 @@ use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use crate::storage::fs::{File, atomic};
 use crate::storage::listing::checkpoint_name;
 
-/// The temporary file.
+/// A snapshot that is being fetched, with the temporary file that has its first `bytes`.
 #[derive(Debug)]
 pub(crate) struct Receiving {
     id: OffsetAndEpoch,
@@ -22,49 +22,55 @@ pub(crate) struct Receiving {
     bytes: u64,
 }
 
-/// The result of a part.
+/// The result of writing one part of a fetched snapshot.
 #[derive(Debug)]
 pub(crate) enum Received {
-    /// It was written, and more parts are missing.
+    /// The part was written, and more parts must follow.
     Incomplete(Receiving),
-    /// It was the last one.
+    /// The part was written and completes the snapshot.
     Complete(Receiving),
-    /// It does not follow the part before, or the disk is full.
+    /// The part does not continue the previous one, or the disk is full.
     Rejected(ReceiveError),
 }
 
 impl Receiving {
-    /// Writes a part. Position 0 starts a new file, every other part must follow the one before.
+    /// Writes a part of the snapshot. Position 0 starts a new file, and every other part must
+    /// continue `current`.
     ///
     /// # Errors
     /// When the file cannot be written for another reason than a full disk.
     pub(crate) fn take(dir: &Path, current: Option<Self>, part: &SnapshotPart) -> Result<Received> {
-        let taken = Self::write(dir, current, part);
-        taken.or_else(|fault| reject(fault).map(Received::Rejected))
+        let written = Self::write(dir, current, part);
+        written.or_else(|fault| to_receive_error(fault).map(Received::Rejected))
     }
 
     fn write(dir: &Path, current: Option<Self>, part: &SnapshotPart) -> Result<Received> {
         let OffsetAndEpoch { offset, epoch } = part.id;
-        let invalid = |sentence| Ok(Received::Rejected(ReceiveError::Invalid(sentence)));
+        let invalid = |message| Ok(Received::Rejected(ReceiveError::Invalid(message)));
+
         let mut receiving = match current {
-            other if part.position == 0 => {
-                drop(other); // Deletes its file, which can have the same name.
+            previous if part.position == 0 => {
+                drop(previous); // This deletes its file, which can have the same name.
                 Self::start(dir, part)?
             }
-            Some(it) if it.id == part.id && it.bytes == part.position => it,
-            other => {
+            Some(receiving) if receiving.id == part.id && receiving.bytes == part.position => {
+                receiving
+            }
+            previous => {
                 return invalid(format!(
                     "a part of the snapshot {offset}-{epoch} starts at byte {}, but {} bytes were \
                      received",
                     part.position,
-                    other.map_or(0, |it| it.bytes)
+                    previous.map_or(0, |receiving| receiving.bytes)
                 ));
             }
         };
+
         let file = &receiving.file;
         file.write_all_at(&part.bytes, receiving.bytes)
             .context("write", receiving.temporary.path())?;
         receiving.bytes += part.bytes.len() as u64;
+
         match receiving.bytes.cmp(&part.size) {
             Ordering::Less => Ok(Received::Incomplete(receiving)),
             Ordering::Equal => Ok(Received::Complete(receiving)),
@@ -79,9 +85,10 @@ impl Receiving {
         self.bytes
     }
 
-    /// Creates the file if the disk has space for all of it.
+    /// Creates the temporary file, if the disk has space for the whole snapshot.
     fn start(dir: &Path, part: &SnapshotPart) -> Result<Self> {
-        // This node may write a snapshot with the same id at the same time.
+        // The temporary name differs from that of a local snapshot, because this node may be
+        // writing one with the same id.
         let name = checkpoint_name(part.id).replace(".checkpoint", "-fetched.checkpoint.part");
         let (temporary, file) = TemporaryFile::create(dir.join(name))?;
         space::check(&file, temporary.path(), part.size, space::RESERVE)?;
@@ -102,13 +109,13 @@ impl Receiving {
         dir: &Path,
     ) -> Result<std::result::Result<StoredSnapshot, ReceiveError>> {
         match self.finish_unsynced(dir) {
-            // Final whatever the reason: the name may be lost in a power cut.
+            // A failed fsync of the directory is always fatal: a power cut could lose the snapshot.
             Ok(stored) => atomic::sync_dir(dir).map(|()| Ok(stored)),
-            Err(fault) => reject(fault).map(Err),
+            Err(fault) => to_receive_error(fault).map(Err),
         }
     }
 
-    /// [`Self::finish`] without the sync of the directory. An error leaves no file.
+    /// Like [`Self::finish`], but does not fsync the directory. An error leaves no file.
     fn finish_unsynced(self, dir: &Path) -> Result<StoredSnapshot> {
         let summary = SnapshotFile::open(self.temporary.path())?
             .expect(self.id)
@@ -124,7 +131,7 @@ impl Receiving {
 
 /// Converts the errors that are not fatal: invalid data from the sender, and missing space, which
 /// an operator can free.
-fn reject(fault: StorageFault) -> Result<ReceiveError> {
+fn to_receive_error(fault: StorageFault) -> Result<ReceiveError> {
     match fault.kind {
         FaultKind::Damaged | FaultKind::Unsupported => Ok(ReceiveError::Invalid(fault.sentence)),
         FaultKind::NoSpace => Ok(ReceiveError::NoSpace(fault.sentence)),

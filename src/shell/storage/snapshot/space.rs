@@ -1,8 +1,8 @@
 //! Free disk space that snapshots must leave for the log.
 //!
-//! A snapshot can be written later, the log cannot wait. A fetched snapshot can have any size and
-//! frees nothing at once, so it leaves the whole [`RESERVE`]. A snapshot of this node lets the log
-//! be cleaned, so it may use the reserve up to [`MINIMUM`]: otherwise the log would fill the disk
+//! A snapshot can be written later, but the log cannot wait. A fetched snapshot can have any size
+//! and frees no space at once, so it must leave the whole [`RESERVE`]. A local snapshot lets old
+//! segments be deleted, so it only has to leave [`MINIMUM`]. Otherwise the log would fill the disk
 //! and stop the process.
 
 use std::path::Path;
@@ -10,30 +10,34 @@ use std::path::Path;
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::fs::{File, Space};
 
-/// Lets the log grow until an operator frees space.
+/// The free space that a fetched snapshot must leave, so that the log can grow until an operator
+/// frees more.
 pub(crate) const RESERVE: u64 = 16 << 20;
 
-/// Enough for the log while a snapshot is written.
+/// The free space that a local snapshot must leave, enough for the log while the snapshot is
+/// written.
 pub(crate) const MINIMUM: u64 = 1 << 20;
 
-/// Checks that `reserve` bytes, or a sixteenth of a smaller disk, stay free after `bytes` more in
-/// `file`. Passes when the file system does not report its free space.
+/// Checks that `reserve` bytes, or a sixteenth of a small disk, stay free if `file` grows by
+/// `bytes`. Passes if the file system does not report its free space.
 pub(crate) fn check(file: &File, path: &Path, bytes: u64, reserve: u64) -> Result<()> {
     let disk = file.space();
     disk.map_or(Ok(()), |disk| check_disk(disk, path, bytes, reserve))
 }
 
 fn check_disk(disk: Space, path: &Path, bytes: u64, reserve: u64) -> Result<()> {
-    let (reserve, free) = (reserve.min(disk.total / 16), disk.free);
+    let reserve = reserve.min(disk.total / 16);
+    let free = disk.free;
     if free >= bytes.saturating_add(reserve) {
         return Ok(());
     }
-    let sentence = format!(
+
+    let message = format!(
         "Failed to write {}: it needs about {bytes} more bytes and {reserve} are reserved for the \
          log, but the disk has only {free} free",
         path.display()
     );
-    let fault = StorageFault::new(FaultKind::NoSpace, path, sentence);
+    let fault = StorageFault::new(FaultKind::NoSpace, path, message);
     Err(fault.with_help("free space on that disk."))
 }
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::{self, File, Mode, Name, atomic};
 
-/// The path of the file. Dropping this deletes the file unless it is finished.
+/// The path of an unfinished snapshot. Dropping this deletes the file, unless it was finished.
 #[derive(Debug)]
 pub(super) struct TemporaryFile {
     name: Name,
@@ -13,25 +13,28 @@ pub(super) struct TemporaryFile {
 }
 
 impl TemporaryFile {
-    /// Creates an empty file in place of one that a crash left.
+    /// Creates an empty file, in place of any that a crash left.
     pub(super) fn create(path: PathBuf) -> Result<(Self, File)> {
         atomic::remove(&path)?;
         let file = File::open_as(&path, Mode::New(0o666)).context("create", &path)?;
-        let (name, is_finished) = (file.name(path), false);
-        Ok((Self { name, is_finished }, file))
+        let temporary = Self {
+            name: file.name(path),
+            is_finished: false,
+        };
+        Ok((temporary, file))
     }
 
     pub(super) fn path(&self) -> &Path {
         &self.name.path
     }
 
-    /// Makes `file`, which is this one, durable and read-only, and renames it to `name`. The caller
-    /// syncs the directory. An error leaves no file.
-    pub(super) fn finish(mut self, file: &File, name: &Path) -> Result<()> {
+    /// Fsyncs the open temporary `file`, makes it read-only, and renames it to `final_path`. The
+    /// caller must fsync the directory. An error leaves no file.
+    pub(super) fn finish(mut self, file: &File, final_path: &Path) -> Result<()> {
         file.sync_all().context("sync", self.path())?;
         file.make_read_only()
             .context("make read-only", self.path())?;
-        fs::rename(self.path(), name).context("rename", self.path())?;
+        fs::rename(self.path(), final_path).context("rename", self.path())?;
         self.is_finished = true;
         Ok(())
     }
