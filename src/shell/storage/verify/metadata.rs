@@ -1,4 +1,4 @@
-//! The image as the state that `fsck` replays and compares.
+//! Implements the state that `fsck` replays and compares with the controller's metadata image.
 
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::replayer::{OnFault, Replayer};
@@ -7,7 +7,7 @@ use kraftd_core::types::Offset;
 
 use crate::storage::verify::State;
 
-/// The image that the records lead to.
+/// The metadata image that `fsck` builds by replaying records.
 #[derive(Debug)]
 pub struct Metadata(Replayer);
 
@@ -18,9 +18,10 @@ impl Default for Metadata {
 }
 
 impl Metadata {
-    /// The records of a snapshot as text, sorted, each with the name of its type. An image can have
-    /// more than its metadata.version can write, which is not compared.
-    fn written(&self) -> Vec<(String, &'static str)> {
+    /// The records that a snapshot of the image would have, as sorted text, each with the name of
+    /// its type. An image can hold more than its `metadata.version` can write, and that part is not
+    /// compared.
+    fn snapshot_records(&self) -> Vec<(String, &'static str)> {
         let mut records = Vec::new();
         let mut add = |record: VersionedRecord| {
             records.push((format!("{record:?}"), record.record.name()));
@@ -31,11 +32,14 @@ impl Metadata {
     }
 }
 
-/// The records that only `one` has: how many, and the type of the first. No values, which can be
-/// secret.
-fn missing(one: &[(String, &'static str)], other: &[(String, &'static str)]) -> Option<String> {
+/// Describes the `records` that `other` lacks: how many they are, and the type of the first. It
+/// shows no values, which can be secret.
+fn describe_missing(
+    records: &[(String, &'static str)],
+    other: &[(String, &'static str)],
+) -> Option<String> {
     let is_missing = |record: &&(String, _)| other.binary_search(record).is_err();
-    let missing: Vec<_> = one.iter().filter(is_missing).collect();
+    let missing: Vec<_> = records.iter().filter(is_missing).collect();
     let (_, first) = missing.first()?;
     Some(match missing.len() {
         1 => format!("a {first}"),
@@ -45,13 +49,13 @@ fn missing(one: &[(String, &'static str)], other: &[(String, &'static str)]) -> 
 
 impl State for Metadata {
     fn replay(&mut self, record: &Record, offset: Offset) -> Result<(), Failure> {
-        self.0.record(record, offset).map_err(|bad| {
-            let kind = if bad.is_unknown_level() {
+        self.0.record(record, offset).map_err(|error| {
+            let kind = if error.is_unknown_level() {
                 FailureKind::TooNew
             } else {
                 FailureKind::Invalid
             };
-            kind.with(bad.cause.to_string())
+            kind.with(error.cause.to_string())
         })
     }
 
@@ -67,18 +71,22 @@ impl State for Metadata {
         if self.0.image() == other.0.image() {
             return None;
         }
-        let (ours, theirs) = (self.written(), other.written());
-        let only_ours =
-            missing(&ours, &theirs).map(|it| format!("only replaying the log gives {it}"));
-        let only_theirs = missing(&theirs, &ours).map(|it| format!("only the checkpoint has {it}"));
-        match (only_ours, only_theirs) {
-            (Some(ours), Some(theirs)) => Some(format!("{ours}; {theirs}")),
-            (None, None) if ours.len() != theirs.len() => Some(format!(
+
+        let from_log = self.snapshot_records();
+        let from_checkpoint = other.snapshot_records();
+        let only_in_log = describe_missing(&from_log, &from_checkpoint)
+            .map(|records| format!("only replaying the log gives {records}"));
+        let only_in_checkpoint = describe_missing(&from_checkpoint, &from_log)
+            .map(|records| format!("only the checkpoint has {records}"));
+
+        match (only_in_log, only_in_checkpoint) {
+            (Some(in_log), Some(in_checkpoint)) => Some(format!("{in_log}; {in_checkpoint}")),
+            (None, None) if from_log.len() != from_checkpoint.len() => Some(format!(
                 "replaying the log gives {} records and the checkpoint has {}",
-                ours.len(),
-                theirs.len()
+                from_log.len(),
+                from_checkpoint.len()
             )),
-            (ours, theirs) => ours.or(theirs),
+            (in_log, in_checkpoint) => in_log.or(in_checkpoint),
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Verifies a metadata directory for `fsck`, without changing it or using its lock.
 //!
-//! The findings of `recovery` come first: they are what a start would find. Then everything is
-//! checked that a start does not read: `state` replays all records and compares the result with
-//! every checkpoint, `files` compares the small files with the log and with each other.
+//! The findings of `recovery` come first: they are what a start would find. Then follows everything
+//! that a start does not read. `state` replays all records and compares the result with every
+//! checkpoint. `files` compares the small state files with the log and with each other.
 
 mod files;
 pub mod metadata;
@@ -40,15 +40,20 @@ pub fn verify<'a, S: State>(
     let files = files.into();
     let path = files.path;
     if path.is_file() {
-        let sentence = format!(
+        let message = format!(
             "{} is a file, and only a directory can be verified as a whole; `kraftd dump` reads a \
              single file.",
             path.display()
         );
-        return Err(StorageFault::new(FaultKind::Missing, path, sentence));
+        return Err(StorageFault::new(FaultKind::Missing, path, message));
     }
+
+    // The lock, `meta.properties` and `bootstrap.checkpoint` are outside the partition's directory,
+    // so a copy of only that directory lacks them.
     let location = Location::of(path);
-    let (mut in_use, mut meta, mut bootstrap) = (false, None, None);
+    let mut in_use = false;
+    let mut meta = None;
+    let mut bootstrap = None;
     let mut findings = Vec::new();
     match &location.root {
         Some(root) => {
@@ -59,12 +64,15 @@ pub fn verify<'a, S: State>(
             let opened = MetadataFile::checkpoint(&root.join(BOOTSTRAP_FILE), None);
             bootstrap = valid(&mut findings, "file", opened)?.flatten();
         }
-        None => drop(Source::open(files)?), // Fails unless this is a partition's directory.
+        // This fails unless the path is a partition's directory.
+        None => drop(Source::open(files)?),
     }
-    let known = meta.as_ref().and_then(Option::as_ref);
+
+    // Find what a start would find, but read all snapshots.
+    let identity = meta.as_ref().and_then(Option::as_ref);
     let context = Context {
-        node_id: known.and_then(|meta| meta.node_id),
-        cluster_id: known.and_then(|meta| meta.cluster_id.as_deref()),
+        node_id: identity.and_then(|meta| meta.node_id),
+        cluster_id: identity.and_then(|meta| meta.cluster_id.as_deref()),
         in_use,
         read_all: true,
         ..Context::default()
@@ -83,6 +91,7 @@ pub fn verify<'a, S: State>(
     if let Some(file) = &bootstrap {
         findings.extend(check_bootstrap(file, &plan.log)?.err());
     }
+
     let mut report = Report {
         path: path.to_path_buf(),
         in_use,
@@ -90,23 +99,27 @@ pub fn verify<'a, S: State>(
         ..Report::default()
     };
     findings.into_iter().for_each(|finding| report.add(finding));
+
     state::check::<S>(&mut report, &plan, bootstrap.as_ref(), progress)?;
     files::check(&mut report, &plan, &location, meta)?;
     Ok(report)
 }
 
-/// Replaces the note of a start, which recovers from the loss: `fsck` judges the files as they are.
+/// Reports a loss that `kraftd-vote` records. For a start that is only a note, because it recovers
+/// from the loss. `fsck` judges the files as they are, so this finding replaces the note.
 fn add_recorded_loss(findings: &mut Vec<Finding>, plan: &Plan) {
     const CHECK: &str = "vote-copy";
     let dir = &plan.source.dir;
-    // An invalid file is a finding already.
+    // An invalid `kraftd-vote` already has a finding.
     let Ok(Some(loss)) = RecordedLoss::read(dir, plan.log.end > Offset::ZERO) else {
         return;
     };
-    findings.retain(|it| it.check != CHECK || it.severity > Severity::Note);
-    let severity = match loss.lacks_records {
-        true => Severity::Rot,
-        false => Severity::Note,
+
+    findings.retain(|finding| finding.check != CHECK || finding.severity > Severity::Note);
+    let severity = if loss.lacks_records {
+        Severity::Rot
+    } else {
+        Severity::Note
     };
     let finding = Finding::new(severity, CHECK, &dir.join(VOTE_FILE), loss.what + ".");
     findings.push(finding.advise(
@@ -116,7 +129,8 @@ fn add_recorded_loss(findings: &mut Vec<Finding>, plan: &Plan) {
 }
 
 fn describe_log(plan: &Plan) -> CheckedLog {
-    let (log, segments) = (&plan.log, &plan.source.segments);
+    let log = &plan.log;
+    let segments = &plan.source.segments;
     CheckedLog {
         segments: segments.len(),
         bytes: segments.iter().map(|file| file.bytes).sum(),

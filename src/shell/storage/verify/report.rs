@@ -1,4 +1,4 @@
-//! What the check of a directory needs and finds.
+//! The report of `fsck` about a directory, and the trait for the state that it replays.
 
 use std::path::{Path, PathBuf};
 
@@ -8,39 +8,42 @@ use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 
 use crate::storage::recovery::finding::{Finding, FindingKind, Severity};
 
-/// The state that records lead to. This module may not import the image.
+/// The metadata that results from replaying records. It is a trait because the checks may not
+/// depend on the image.
 pub trait State: Default {
     /// Applies the record at `offset`.
     ///
     /// # Errors
-    /// Why the record is invalid there; the state is then unchanged.
+    /// When the record is invalid in the current state, which then stays unchanged.
     fn replay(&mut self, record: &Record, offset: Offset) -> Result<(), Failure>;
 
-    /// Checks the invariants.
+    /// Checks the invariants of the metadata.
     fn check(&self) -> anyhow::Result<()>;
 
     /// The first offset of an open metadata transaction.
     fn open_transaction(&self) -> Option<Offset>;
 
-    /// What differs from `other`, in one phrase; `None` if both would write the same snapshot.
+    /// Describes in one phrase how this state differs from `other`. `None` if both would write the
+    /// same snapshot.
     fn difference(&self, other: &Self) -> Option<String>;
 }
 
-/// A checkpoint that was read.
+/// What `fsck` found out about one checkpoint file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckedCheckpoint {
     pub path: PathBuf,
-    /// Its id; 0-0 for `bootstrap.checkpoint`.
+    /// The snapshot id. It is offset 0 and epoch 0 for `bootstrap.checkpoint`.
     pub id: OffsetAndEpoch,
     pub bytes: u64,
-    /// Metadata records in it, up to the first damage.
+    /// The number of metadata records in the checkpoint, up to the first damage.
     pub records: u64,
-    /// It is complete, belongs to this log and has a valid state.
+    /// Whether the checkpoint is complete, belongs to this log, and has a valid state.
     pub sound: bool,
-    /// The log leads to the same state.
+    /// Whether replaying the log up to the checkpoint's end gives the same state.
     pub equals_log: bool,
 }
 
+/// The size and the offsets of the log that `fsck` has read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CheckedLog {
     pub segments: usize,
@@ -49,36 +52,39 @@ pub struct CheckedLog {
     /// The offset after the last complete batch.
     pub end: Offset,
     pub batches: u64,
-    /// Records in them, control records included.
+    /// The number of records in the log, including control records.
     pub records: u64,
+    /// The epoch of the last batch.
     pub epoch: Option<Epoch>,
 }
 
-/// The result.
+/// The result of `fsck` for one directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
     pub path: PathBuf,
+    /// Whether a process had locked the directory, and so may have been writing to it.
     pub in_use: bool,
     pub log: CheckedLog,
-    /// The checkpoints, ascending, `bootstrap.checkpoint` first.
+    /// The checkpoints in ascending order, with `bootstrap.checkpoint` first.
     pub checkpoints: Vec<CheckedCheckpoint>,
     /// Findings and notes in the order of the checks.
     pub findings: Vec<Finding>,
-    /// Findings above the limit, which are only counted.
+    /// The number of further findings that were dropped because `findings` was full.
     pub left_out: u64,
     pub(super) worst: Option<Severity>,
 }
 
 impl Report {
-    /// Whether the only obstacles are records or feature levels of a later release.
+    /// Whether there are serious findings, and all of them are about records or feature levels of a
+    /// later release.
     #[must_use]
     pub fn is_only_newer(&self) -> bool {
-        let mut grave = self
+        let mut serious = self
             .findings
             .iter()
-            .filter(|found| found.severity >= Severity::Wrong)
+            .filter(|finding| finding.severity >= Severity::Wrong)
             .peekable();
-        grave.peek().is_some() && grave.all(|found| found.kind == FindingKind::NewerRelease)
+        serious.peek().is_some() && serious.all(|finding| finding.kind == FindingKind::NewerRelease)
     }
 
     pub(super) fn add(&mut self, finding: Finding) {
@@ -94,17 +100,17 @@ impl Report {
         self.findings.len() as u64 + self.left_out
     }
 
-    /// Whether something is wrong with the file.
+    /// Whether a finding that is more than a note concerns the file at `path`.
     pub(super) fn is_wrong(&self, path: &Path) -> bool {
         let mut findings = self.findings.iter();
-        findings.any(|it| it.path == path && it.severity > Severity::Note)
+        findings.any(|finding| finding.path == path && finding.severity > Severity::Note)
     }
 
-    /// The worst finding; [`Severity::Note`] without any.
+    /// The severity of the worst finding, or [`Severity::Note`] if there is none.
     pub fn verdict(&self) -> Severity {
         self.worst.unwrap_or(Severity::Note)
     }
 }
 
-/// One damaged file can cause millions of findings.
+/// The most findings that a report lists. One damaged file can cause millions.
 const FINDINGS_MAX: usize = 1000;

@@ -1,7 +1,7 @@
 //! Replays the log from its start to its end, and compares the state with every checkpoint.
 //!
-//! The state starts empty if the log starts at 0, else with the first valid checkpoint. After
-//! missing records it starts again with the next checkpoint.
+//! The state starts empty if the log starts at offset 0, and otherwise from the first valid
+//! checkpoint. After missing records, it starts again from the next checkpoint.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -21,8 +21,8 @@ use crate::storage::recovery::finding::{AS_WRITTEN, Finding, FindingKind, Severi
 use crate::storage::recovery::log::misplaced;
 
 /// The advice for a record of a later release.
-const NEWER: &str = "A later release may have written the record, so this may not be corruption: \
-    do not restore anything. Start that release, or a kraftd that knows the record.";
+const NEWER_RELEASE_ADVICE: &str = "A later release may have written the record, so this may not \
+    be corruption: do not restore anything. Start that release, or a kraftd that knows the record.";
 
 /// Why a record cannot be applied. The message continues "the record at offset N".
 #[derive(Debug, thiserror::Error)]
@@ -49,83 +49,100 @@ impl RecordError {
     }
 }
 
+/// A replay of the log in progress, with the report to which it adds findings.
 struct StateCheck<'a, S> {
     plan: &'a Plan,
     report: &'a mut Report,
     progress: &'a mut dyn FnMut(u64, u64),
-    bytes: u64,
-    done_bytes: u64,
-    /// `None` when records before the next batch are missing or invalid.
+    total_bytes: u64,
+    bytes_read: u64,
+    /// The state that the log has built so far. `None` if records before the next batch are missing
+    /// or invalid.
     state: Option<S>,
-    /// Checkpoints that the replay did not reach yet, ascending.
-    waiting: VecDeque<&'a MetadataFile>,
+    /// The checkpoints that the replay has not reached yet, in ascending order.
+    checkpoints_ahead: VecDeque<&'a MetadataFile>,
 }
 
+/// Replays all checkpoints and the log, and adds the checkpoints and the findings to `report`.
 pub(super) fn check<S: State>(
     report: &mut Report,
     plan: &Plan,
     bootstrap: Option<&MetadataFile>,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<()> {
-    let (source, log) = (&plan.source, &plan.log);
+    let source = &plan.source;
+    let log = &plan.log;
     let starts_empty = log.start == Offset::ZERO && !source.segments.is_empty();
     let mut check = StateCheck::<S> {
-        bytes: source.files().chain(bootstrap).map(|file| file.bytes).sum(),
+        total_bytes: source.files().chain(bootstrap).map(|file| file.bytes).sum(),
         plan,
         report,
         progress,
-        done_bytes: 0,
+        bytes_read: 0,
         state: starts_empty.then(S::default),
-        waiting: VecDeque::new(),
+        checkpoints_ahead: VecDeque::new(),
     };
+
+    // Bootstrap checkpoints and those before the log start cannot be compared with the log, so they
+    // are only checked in themselves.
     for file in bootstrap.into_iter().chain(&source.checkpoints) {
         if file.offset() == Offset::ZERO || file.offset() < log.start {
-            check.load(file)?;
+            check.load_checkpoint(file)?;
         } else {
-            check.waiting.push_back(file);
+            check.checkpoints_ahead.push_back(file);
         }
     }
-    let mut next = log.start;
+
+    let mut next_offset = log.start;
     for item in source.walk_log() {
         let (file, item) = item?;
         let Item::Batch { position, batch } = item else {
             continue;
         };
         if batch.base_offset() >= log.end {
-            break; // After a torn tail.
+            break; // Complete batches after a torn write are not part of the log.
         }
-        check.reach(next, false)?;
-        if batch.base_offset() != next {
+
+        check.check_checkpoints_up_to(next_offset, false)?;
+        if batch.base_offset() != next_offset {
             check.state = None;
-            check.reach(batch.base_offset(), true)?;
+            check.check_checkpoints_up_to(batch.base_offset(), true)?;
         }
+
         if !batch.is_control() {
             let mut state = check.state.take();
-            check.replay(&file.path, position, &batch, None, &mut state);
+            check.replay_batch(&file.path, position, &batch, None, &mut state);
             check.state = state;
         }
-        next = batch.end_offset();
-        check.advance(batch.size() as u64);
+        next_offset = batch.end_offset();
+        check.report_progress(batch.size() as u64);
     }
-    check.reach(next, false)?;
+
+    check.check_checkpoints_up_to(next_offset, false)?;
     check.check_end_state();
-    while let Some(file) = check.waiting.pop_front() {
-        check.load(file)?;
+
+    // The remaining checkpoints are ahead of the log.
+    while let Some(file) = check.checkpoints_ahead.pop_front() {
+        check.load_checkpoint(file)?;
     }
     Ok(())
 }
 
 impl<S: State> StateCheck<'_, S> {
-    fn advance(&mut self, bytes: u64) {
-        self.done_bytes += bytes;
-        (self.progress)(self.bytes, self.done_bytes);
+    fn report_progress(&mut self, bytes: u64) {
+        self.bytes_read += bytes;
+        (self.progress)(self.total_bytes, self.bytes_read);
     }
 
-    /// Compares the state with the checkpoints that end at `offset`, where a batch ends, or starts
-    /// after missing records.
-    fn reach(&mut self, offset: Offset, is_gap: bool) -> Result<()> {
-        while let Some(file) = self.waiting.pop_front_if(|file| file.offset() <= offset) {
-            let loaded = self.load(file)?;
+    /// Checks all checkpoints that end at or before `offset`, and compares the state with those
+    /// that end exactly there. `offset` is the end of a batch, or, if `is_gap` is set, the start of
+    /// the first batch after missing records.
+    fn check_checkpoints_up_to(&mut self, offset: Offset, is_gap: bool) -> Result<()> {
+        while let Some(file) = self
+            .checkpoints_ahead
+            .pop_front_if(|file| file.offset() <= offset)
+        {
+            let loaded = self.load_checkpoint(file)?;
             if file.offset() < offset {
                 if !is_gap && loaded.is_some() {
                     let what = format!(
@@ -133,41 +150,44 @@ impl<S: State> StateCheck<'_, S> {
                         file.path.display(),
                         file.offset()
                     );
-                    self.contradict(&file.path, what);
+                    self.add_contradiction(&file.path, what);
                 }
-            } else if let Some(theirs) = loaded {
-                self.compare(file, theirs);
+            } else if let Some(checkpoint_state) = loaded {
+                self.compare_with_checkpoint(file, checkpoint_state);
             }
         }
         Ok(())
     }
 
-    fn compare(&mut self, file: &MetadataFile, theirs: S) {
-        let Some(ours) = &self.state else {
-            self.state = Some(theirs);
+    /// Compares the state of the log with that of the checkpoint that was just loaded. If the log
+    /// has no state, the replay continues with the checkpoint's.
+    fn compare_with_checkpoint(&mut self, file: &MetadataFile, checkpoint_state: S) {
+        let Some(log_state) = &self.state else {
+            self.state = Some(checkpoint_state);
             return;
         };
-        let difference = match ours.open_transaction() {
+
+        let difference = match log_state.open_transaction() {
             Some(begin) => Some(format!("a transaction is open there since offset {begin}")),
-            None => ours.difference(&theirs),
+            None => log_state.difference(&checkpoint_state),
         };
         match difference {
             None => {
                 let last = self.report.checkpoints.last_mut();
                 last.expect("it was just loaded").equals_log = true;
             }
-            Some(what) => {
+            Some(difference) => {
                 let what = format!(
-                    "{} differs from the state of the log at offset {}: {what}.",
+                    "{} differs from the state of the log at offset {}: {difference}.",
                     file.path.display(),
                     file.offset()
                 );
-                self.contradict(&file.path, what);
+                self.add_contradiction(&file.path, what);
             }
         }
     }
 
-    fn contradict(&mut self, path: &Path, what: String) {
+    fn add_contradiction(&mut self, path: &Path, what: String) {
         let finding = Finding::new(Severity::Wrong, "checkpoint-and-log", path, what);
         self.report.add(finding.advise(
             "The checkpoint and the log come from different metadata logs, or a bug wrote one of \
@@ -177,15 +197,17 @@ impl<S: State> StateCheck<'_, S> {
     }
 
     /// Replays a checkpoint and adds it to the report. Returns its state if it is valid.
-    fn load(&mut self, file: &MetadataFile) -> Result<Option<S>> {
+    fn load_checkpoint(&mut self, file: &MetadataFile) -> Result<Option<S>> {
         let id = file.id().unwrap_or_default();
-        // Of a checkpoint that recovery rejected, the records are only counted.
-        let is_wrong = match id.offset {
+
+        // If the recovery has rejected the checkpoint, its records are only counted.
+        let is_rejected = match id.offset {
             Offset::ZERO => self.report.is_wrong(&file.path),
             _ => self.plan.rejected.contains(&id),
         };
-        let findings = self.report.total();
-        let mut state = (!is_wrong).then(S::default);
+
+        let findings_before = self.report.total();
+        let mut state = (!is_rejected).then(S::default);
         let mut records = 0;
         for item in self.plan.source.walk(file) {
             let Item::Batch { position, batch } = item? else {
@@ -194,11 +216,11 @@ impl<S: State> StateCheck<'_, S> {
             if !batch.is_control() {
                 records += u64::from(batch.count());
             }
-            if is_wrong {
+            if is_rejected {
                 continue;
             }
             if !batch.is_control() {
-                self.replay(&file.path, position, &batch, Some(id), &mut state);
+                self.replay_batch(&file.path, position, &batch, Some(id), &mut state);
                 continue;
             }
             for (offset, record) in wire_records(&file.path, &batch)? {
@@ -207,9 +229,10 @@ impl<S: State> StateCheck<'_, S> {
                 }
             }
         }
-        if let Some(Err(law)) = state.as_ref().map(State::check) {
+
+        if let Some(Err(violation)) = state.as_ref().map(State::check) {
             let what = format!(
-                "{}: replaying its records gives an invalid state: {law:#}.",
+                "{}: replaying its records gives an invalid state: {violation:#}.",
                 file.path.display()
             );
             let finding = Finding::new(Severity::Wrong, "state", &file.path, what);
@@ -217,7 +240,8 @@ impl<S: State> StateCheck<'_, S> {
                 file.";
             self.report.add(finding.advise(advice));
         }
-        let sound = !is_wrong && self.report.total() == findings;
+
+        let sound = !is_rejected && self.report.total() == findings_before;
         self.report.checkpoints.push(CheckedCheckpoint {
             path: file.path.clone(),
             id,
@@ -226,18 +250,18 @@ impl<S: State> StateCheck<'_, S> {
             sound,
             equals_log: false,
         });
-        self.advance(file.bytes);
-        Ok(state.filter(|_| sound))
+        self.report_progress(file.bytes);
+        Ok(if sound { state } else { None })
     }
 
     /// Decodes the metadata records of a batch and applies them to `state`, which becomes `None`
-    /// after an invalid one. `id` is that of a checkpoint.
-    fn replay(
+    /// after an invalid one. `snapshot_id` is given if the batch belongs to a checkpoint.
+    fn replay_batch(
         &mut self,
         path: &Path,
         position: u64,
         batch: &Batch,
-        id: Option<OffsetAndEpoch>,
+        snapshot_id: Option<OffsetAndEpoch>,
         state: &mut Option<S>,
     ) {
         for record in batch.records() {
@@ -245,8 +269,11 @@ impl<S: State> StateCheck<'_, S> {
                 Err(fault) => (batch.base_offset(), Err(RecordError::Malformed(fault))),
                 Ok(record) => {
                     let value = record.value.unwrap_or_default();
-                    let at = id.map_or(record.offset, |id| id.offset.prev());
-                    (record.offset, apply(&value, at, id.is_some(), state))
+                    let replay_offset = snapshot_id.map_or(record.offset, |id| id.offset.prev());
+                    (
+                        record.offset,
+                        apply(&value, replay_offset, snapshot_id.is_some(), state),
+                    )
                 }
             };
             let Err(error) = applied else {
@@ -261,20 +288,22 @@ impl<S: State> StateCheck<'_, S> {
             finding.kind = error.kind();
             let advice = match finding.kind {
                 FindingKind::Files => AS_WRITTEN,
-                FindingKind::NewerRelease => NEWER,
+                FindingKind::NewerRelease => NEWER_RELEASE_ADVICE,
             };
             self.report.add(finding.at(position, offset).advise(advice));
             *state = None;
         }
     }
 
+    /// Checks the invariants of the state at the end of the log, and notes an open transaction.
     fn check_end_state(&mut self) {
         let Some(state) = &self.state else { return };
         let last = self.plan.source.segments.last();
         let path = last.map_or(&self.plan.source.dir, |file| &file.path);
-        if let Err(law) = state.check() {
+
+        if let Err(violation) = state.check() {
             let what = format!(
-                "{}: replaying the log up to offset {} gives an invalid state: {law:#}.",
+                "{}: replaying the log up to offset {} gives an invalid state: {violation:#}.",
                 path.display(),
                 self.plan.log.end
             );
@@ -285,6 +314,7 @@ impl<S: State> StateCheck<'_, S> {
                 ),
             );
         }
+
         if let Some(begin) = state.open_transaction() {
             let what = format!(
                 "A metadata transaction is open since offset {begin}; the next active controller \
