@@ -1,4 +1,4 @@
-//! Opens a node's log directories at a start, with the checks of Java in the same order.
+//! Opens a node's log directories at a start, with the Java controller's checks in the same order.
 //!
 //! All checks come before the first change, so a refused start leaves the directories unchanged:
 //! `meta.properties` of all directories, the locks, the log, the bootstrap records. Only the repair
@@ -20,14 +20,15 @@ use super::snapshot::bootstrap::{self, Bootstrap};
 use super::store::Store;
 use super::threads::Disk;
 
-/// The settings for the directories.
+/// The config for opening a node's log directories.
 #[derive(Clone, Debug)]
 pub struct DirectoryOptions {
     pub node_id: NodeId,
     pub log_dirs: Vec<PathBuf>,
-    /// `metadata.log.dir`, by default the first of them.
+    /// `metadata.log.dir`, which defaults to the first of `log_dirs`.
     pub metadata_log_dir: PathBuf,
-    /// The configuration file, for the command in an error message.
+    /// The path of `server.properties`, for the `kraftd format` command that an error message
+    /// suggests.
     pub config_file: Option<PathBuf>,
     pub segment_bytes: u64,
     pub segment_ms: i64,
@@ -35,22 +36,22 @@ pub struct DirectoryOptions {
     pub repair: RepairOptions,
 }
 
-/// The open directories of a node.
+/// A node's log directories after they were checked, locked and recovered.
 #[derive(Debug)]
 pub struct Opened<D = Disk> {
     pub cluster_id: String,
-    /// The id of the metadata log directory, which the voter set has for this node.
+    /// The directory id of the metadata log directory, which identifies this node in the voter set.
     pub directory_id: Uuid,
     /// Each usable log directory with its id.
     pub log_dirs: Vec<(PathBuf, Uuid)>,
-    /// The records of `format` for the first controller.
+    /// The bootstrap records that `format` wrote for the cluster's first controller.
     pub bootstrap: Bootstrap,
     pub disk: D,
-    /// Its content at the start.
+    /// The election state, log and snapshots that were on the disk at the start.
     pub recovered: Recovered,
 }
 
-/// [`open_store`], and starts the threads of the disk.
+/// Opens the directories like [`open_store`], and starts the disk threads.
 ///
 /// # Errors
 /// Those of [`open_store`], and when a thread cannot be started.
@@ -69,19 +70,20 @@ pub fn open(
     })
 }
 
-/// Checks, locks, recovers and opens everything.
+/// Checks and locks all log directories, recovers the metadata partition, and opens its log.
 ///
 /// # Errors
-/// The first reason against a start. The directories are then unchanged, unless the file system
-/// failed during a repair.
+/// The first reason why the node cannot start. The directories are then unchanged, unless the file
+/// system failed during a repair.
 pub fn open_store(options: &DirectoryOptions) -> Result<Opened<Store>> {
-    let mut checked = check(options)?;
+    let mut checked = check_directories(options)?;
     let locks = checked
         .dirs
         .iter()
         .map(|(dir, _)| DirLock::acquire(dir))
         .collect::<Result<Vec<_>>>()?;
-    let partition = OpenOptions {
+
+    let partition_options = OpenOptions {
         dir: options.metadata_log_dir.join(PARTITION_DIR),
         node_id: Some(options.node_id),
         cluster_id: checked.cluster_id.clone(),
@@ -91,18 +93,24 @@ pub fn open_store(options: &DirectoryOptions) -> Result<Opened<Store>> {
         repair: options.repair,
     };
     let presence = presence::check_metadata(&options.metadata_log_dir);
-    let plan = partition.plan(presence.is_err_and(|it| it.kind == FaultKind::Missing))?;
-    // After recovery, whose errors say more about a node that took part in a quorum.
+    let is_metadata_missing = presence.is_err_and(|fault| fault.kind == FaultKind::Missing);
+    let plan = partition_options.plan(is_metadata_missing)?;
+
+    // Missing metadata is refused only after the planning, whose errors say more about a node that
+    // took part in a quorum.
     presence::check_metadata(&options.metadata_log_dir)?;
     let bootstrap = bootstrap::load(&options.metadata_log_dir)?;
     check_voter_directory(options, &checked, &plan)?;
-    let log_dirs = give_ids(&mut checked.dirs)?;
+
+    // All checks have passed, so the directories may be changed.
+    let log_dirs = assign_directory_ids(&mut checked.dirs)?;
     let directory_id = log_dirs
         .iter()
         .find(|(dir, _)| *dir == options.metadata_log_dir)
         .map_or(Uuid::nil(), |(_, id)| *id);
-    let (disk, recovered) = Store::open(&partition, plan, locks)?;
+    let (disk, recovered) = Store::open(&partition_options, plan, locks)?;
     presence::mark_started(&options.metadata_log_dir)?;
+
     Ok(Opened {
         cluster_id: checked.cluster_id,
         directory_id,
@@ -115,74 +123,84 @@ pub fn open_store(options: &DirectoryOptions) -> Result<Opened<Store>> {
 
 /// The usable directories, whose `meta.properties` are consistent.
 #[derive(Debug)]
-struct Checked {
+struct CheckedDirectories {
     cluster_id: String,
     dirs: Vec<(PathBuf, MetaProperties)>,
 }
 
-/// The checks that need no lock.
-fn check(options: &DirectoryOptions) -> Result<Checked> {
-    let mut found = Vec::new();
+/// Runs the checks that need no lock: all directories must be formatted, for this node and the same
+/// cluster, and writable.
+fn check_directories(options: &DirectoryOptions) -> Result<CheckedDirectories> {
+    let mut formatted = Vec::new();
     let mut unformatted = Vec::new();
     for dir in all_dirs(options) {
-        let key = match options.log_dirs.iter().any(|own| own == dir) {
-            true => "log.dirs (or log.dir)",
-            false => "metadata.log.dir",
+        let is_log_dir = options.log_dirs.iter().any(|log_dir| log_dir == dir);
+        let config_name = if is_log_dir {
+            "log.dirs (or log.dir)"
+        } else {
+            "metadata.log.dir"
         };
-        match MetaProperties::of_directory(dir, key) {
-            Ok(Some(meta)) => found.push((dir.to_path_buf(), meta)),
+        match MetaProperties::of_directory(dir, config_name) {
+            Ok(Some(meta)) => formatted.push((dir.to_path_buf(), meta)),
             Ok(None) => unformatted.push(dir),
             Err(fault) if dir == options.metadata_log_dir => return Err(fault),
-            // Like Java, a node starts without a log directory that it does not need.
+            // Like the Java controller, a node starts without a log directory that it does not
+            // need.
             Err(fault) => warn!("{fault} Starting without this log directory"),
         }
     }
+
+    // These checks come before the advice to format, which would be wrong if the node's data
+    // exists.
     presence::check_placement(&options.metadata_log_dir, &options.log_dirs)?;
     if unformatted.contains(&options.metadata_log_dir.as_path()) {
         presence::check_unformatted(&options.metadata_log_dir, None)?;
     }
-    if found.is_empty() {
+    if formatted.is_empty() {
         let what = "No readable meta.properties files found".to_owned();
         return Err(unformatted_fault(options, &options.metadata_log_dir, &what));
     }
-    let cluster_id = check_agreement(options, &found)?;
-    for (dir, _) in &found {
+
+    let cluster_id = check_agreement(options, &formatted)?;
+    for (dir, _) in &formatted {
         if *dir != options.metadata_log_dir && fs::exists(&dir.join(PARTITION_DIR)) {
-            let sentence = format!(
+            let message = format!(
                 "Found unexpected metadata location in data directory `{}` (the configured \
                  metadata directory is {}): set metadata.log.dir to where the metadata is, or \
                  remove the other copy.",
                 dir.join(PARTITION_DIR).display(),
                 options.metadata_log_dir.display()
             );
-            return Err(StorageFault::new(FaultKind::Identity, dir, sentence));
+            return Err(StorageFault::new(FaultKind::Identity, dir, message));
         }
     }
     if let Some(dir) = unformatted.first() {
         let what = format!("No `{META_PROPERTIES_FILE}` found in {}", dir.display());
         return Err(unformatted_fault(options, dir, &what));
     }
-    for (dir, _) in &found {
+
+    for (dir, _) in &formatted {
         check_writable(dir)?;
     }
     let partition = options.metadata_log_dir.join(PARTITION_DIR);
     if fs::exists(&partition) {
         if !fs::is_dir(&partition) {
-            let sentence = format!(
+            let message = format!(
                 "{} is a file instead of a directory: move it away and restore the directory from \
                  a backup.",
                 partition.display()
             );
-            return Err(StorageFault::new(FaultKind::Damaged, &partition, sentence));
+            return Err(StorageFault::new(FaultKind::Damaged, &partition, message));
         }
         check_writable(&partition)?;
     }
-    Ok(Checked {
+    Ok(CheckedDirectories {
         cluster_id,
-        dirs: found,
+        dirs: formatted,
     })
 }
 
+/// The metadata log directory, followed by the other log directories, without duplicates.
 fn all_dirs(options: &DirectoryOptions) -> Vec<&Path> {
     let mut dirs = vec![options.metadata_log_dir.as_path()];
     for dir in &options.log_dirs {
@@ -193,19 +211,21 @@ fn all_dirs(options: &DirectoryOptions) -> Vec<&Path> {
     dirs
 }
 
-/// Checks that all files have the same cluster id, this node's id and different directory ids.
+/// Checks that all `meta.properties` have the same cluster id, this node's id, and distinct
+/// directory ids. Returns the cluster id.
 fn check_agreement(
     options: &DirectoryOptions,
-    found: &[(PathBuf, MetaProperties)],
+    formatted: &[(PathBuf, MetaProperties)],
 ) -> Result<String> {
     let refuse =
-        |path: &Path, sentence: String| Err(StorageFault::new(FaultKind::Identity, path, sentence));
+        |path: &Path, message: String| Err(StorageFault::new(FaultKind::Identity, path, message));
+
     let mut cluster: Option<(&str, &Path)> = None;
-    for (at, (dir, meta)) in found.iter().enumerate() {
+    for (index, (dir, meta)) in formatted.iter().enumerate() {
         let path = dir.join(META_PROPERTIES_FILE);
         let Some(id) = meta.cluster_id.as_deref() else {
             let line = "the line cluster.id= with the id of the cluster";
-            return refuse(&path, missing("cluster.id", line, &path));
+            return refuse(&path, missing_property_message("cluster.id", line, &path));
         };
         let (expected, first) = *cluster.get_or_insert((id, dir));
         if id != expected {
@@ -219,14 +239,17 @@ fn check_agreement(
                 ),
             );
         }
+
         match meta.node_id {
             Some(id) if id == options.node_id => {}
-            Some(id) => return refuse(&path, other_node(id, options.node_id, &path)),
+            Some(id) => return refuse(&path, node_id_mismatch_message(id, options.node_id, &path)),
             None => {
                 let line = format!("the lines version=1 and node.id={}", options.node_id);
-                return refuse(&path, missing("node.id", &line, &path));
+                return refuse(&path, missing_property_message("node.id", &line, &path));
             }
         }
+
+        // A directory without an id gets one later.
         let Some(id) = meta.directory_id else {
             continue;
         };
@@ -240,7 +263,7 @@ fn check_agreement(
                 ),
             );
         }
-        if let Some((other, _)) = found[..at]
+        if let Some((other, _)) = formatted[..index]
             .iter()
             .find(|(_, meta)| meta.directory_id == Some(id))
         {
@@ -260,14 +283,14 @@ fn check_agreement(
     Ok(id.to_owned())
 }
 
-fn missing(key: &str, line: &str, path: &Path) -> String {
+fn missing_property_message(key: &str, line: &str, path: &Path) -> String {
     format!(
         "{key} was not specified in {}: restore the file from a backup, or add {line}.",
         path.display()
     )
 }
 
-fn other_node(stored: NodeId, configured: NodeId, path: &Path) -> String {
+fn node_id_mismatch_message(stored: NodeId, configured: NodeId, path: &Path) -> String {
     format!(
         "Stored node id {stored} doesn't match previous node id {configured} in {}. If you moved \
          your data, make sure your configured node id matches (node.id={stored}). If you intend to \
@@ -281,48 +304,58 @@ fn unformatted_fault(options: &DirectoryOptions, dir: &Path, what: &str) -> Stor
         .config_file
         .as_deref()
         .unwrap_or_else(|| Path::new("server.properties"));
-    let sentence = format!(
+    let message = format!(
         "{what} (have you formatted the directory {}? Run `kraftd format -t CLUSTER_ID -c {}`. If \
          controller.quorum.voters is not set, add one of --standalone, --initial-controllers or \
          --no-initial-controllers. `kraftd random-uuid` makes a cluster id).",
         dir.display(),
         config.display()
     );
-    StorageFault::new(FaultKind::NotFormatted, dir, sentence)
+    StorageFault::new(FaultKind::NotFormatted, dir, message)
 }
 
 fn check_writable(dir: &Path) -> Result<()> {
     fs::check_writable(dir).context("write to", dir)
 }
 
-/// A voter whose directory lost its id would get a new one and could never vote again.
-fn check_voter_directory(options: &DirectoryOptions, checked: &Checked, plan: &Plan) -> Result<()> {
-    let own = checked
+/// Refuses a metadata log directory without `directory.id` if the voter set has one for this node.
+/// The directory would get a new id, and the node could never vote again.
+fn check_voter_directory(
+    options: &DirectoryOptions,
+    checked: &CheckedDirectories,
+    plan: &Plan,
+) -> Result<()> {
+    let metadata_dir = checked
         .dirs
         .iter()
         .find(|(dir, _)| *dir == options.metadata_log_dir);
     let mut voters = plan.voters().unwrap_or_default().iter();
     let voter = voters.find(|voter| voter.key.id == options.node_id);
     let id = voter.map_or(Uuid::nil(), |voter| voter.key.directory);
-    let Some((dir, meta)) = own.filter(|_| !id.is_nil()) else {
+    if id.is_nil() {
+        return Ok(());
+    }
+    let Some((dir, meta)) = metadata_dir else {
         return Ok(());
     };
     if meta.directory_id.is_some() {
         return Ok(());
     }
+
     let path = dir.join(META_PROPERTIES_FILE);
     let id = base64url(id);
-    let sentence = format!(
+    let message = format!(
         "{} has no directory.id, but node {} is a voter with directory {id}: if this is the \
          voter's original directory, add the line directory.id={id} to the file.",
         path.display(),
         options.node_id,
     );
-    Err(StorageFault::new(FaultKind::Identity, &path, sentence))
+    Err(StorageFault::new(FaultKind::Identity, &path, message))
 }
 
-/// Assigns ids to directories of a release without directory ids.
-fn give_ids(dirs: &mut [(PathBuf, MetaProperties)]) -> Result<Vec<(PathBuf, Uuid)>> {
+/// Writes a new id to each directory that an older release formatted without one. Returns all
+/// directories with their ids.
+fn assign_directory_ids(dirs: &mut [(PathBuf, MetaProperties)]) -> Result<Vec<(PathBuf, Uuid)>> {
     let mut ids = Vec::with_capacity(dirs.len());
     for (dir, meta) in dirs {
         let id = match meta.directory_id {
@@ -345,7 +378,7 @@ fn give_ids(dirs: &mut [(PathBuf, MetaProperties)]) -> Result<Vec<(PathBuf, Uuid
     Ok(ids)
 }
 
-/// A random id like Kafka's: not reserved, and without a dash at the start.
+/// A random id as Kafka generates it: not reserved, and without a dash at the start of its text.
 pub fn random_id() -> Uuid {
     loop {
         let id = Uuid::new_v4();

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use kraftd_common::{Failure, FailureKind};
 
-/// The kind of an error. Code compares this, people read the sentence.
+/// The kind of a storage error. Code decides by this, and never by the message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultKind {
     /// The content of a file is invalid, or files contradict each other.
@@ -28,7 +28,7 @@ pub enum FaultKind {
 #[error("{sentence}")]
 pub struct StorageFault {
     pub kind: FaultKind,
-    /// The file or directory concerned.
+    /// The file or directory that the error is about.
     pub path: PathBuf,
     /// The whole message in one sentence.
     pub sentence: String,
@@ -69,7 +69,8 @@ impl StorageFault {
         self
     }
 
-    /// An error of the operating system. `action` is an infinitive.
+    /// Wraps an error of the operating system, and adds advice for its kind. `action` is an
+    /// infinitive, such as "read".
     pub(crate) fn io(action: &str, path: &Path, error: &io::Error) -> Self {
         use io::ErrorKind as Kind;
         let help = match error.kind() {
@@ -102,7 +103,7 @@ impl From<StorageFault> for Failure {
     }
 }
 
-/// The result of most functions of this module.
+/// The result of a storage operation.
 pub type Result<T> = std::result::Result<T, StorageFault>;
 
 /// Turns an error of the operating system into a fault that names the action and the path.

@@ -1,4 +1,4 @@
-//! Writes a new log directory.
+//! Formats a new log directory: writes `meta.properties` and the bootstrap snapshot.
 
 use std::path::Path;
 
@@ -11,11 +11,11 @@ use super::fs::{self, atomic};
 use super::listing::PARTITION_DIR;
 use super::snapshot::SnapshotWriter;
 
-/// The content of the snapshot 0-0.
+/// The content of the bootstrap snapshot, the checkpoint with offset 0 and epoch 0.
 #[derive(Clone, Copy, Debug)]
 pub struct FirstSnapshot<'a> {
     pub time: Timestamp,
-    /// `kraft.version` and the initial voters of a dynamic quorum.
+    /// The control records with `kraft.version` and the initial voters of a dynamic quorum.
     pub control: &'a [ControlRecord],
     pub records: &'a [VersionedRecord],
 }
@@ -23,31 +23,37 @@ pub struct FirstSnapshot<'a> {
 /// Formats `root`. Only the metadata log directory of a controller has a `snapshot`.
 ///
 /// # Errors
-/// When the file system fails. It can be repeated while `meta.properties` is missing.
+/// When the file system fails. Formatting can be repeated as long as `meta.properties` is missing.
 pub fn write(
     root: &Path,
     identity: &MetaProperties,
     snapshot: Option<FirstSnapshot<'_>>,
 ) -> Result<()> {
-    create(root)?;
+    create_dir(root)?;
     if let Some(first) = snapshot {
         let partition = root.join(PARTITION_DIR);
-        create(&partition)?;
-        let (id, time) = (OffsetAndEpoch::BOOTSTRAP, first.time);
-        let mut writer = SnapshotWriter::create(&partition, id, time, time, first.control)?;
+        create_dir(&partition)?;
+        let mut writer = SnapshotWriter::create(
+            &partition,
+            OffsetAndEpoch::BOOTSTRAP,
+            first.time,
+            first.time,
+            first.control,
+        )?;
         for record in first.records {
             writer.push(record)?;
         }
         writer.finish()?;
     }
+
+    // `meta.properties` marks the directory as formatted, so all else must be durable before it.
     atomic::sync_path(root)?;
-    // Written last: a directory with this file is complete.
     identity.write(&root.join(META_PROPERTIES_FILE))
 }
 
-fn create(dir: &Path) -> Result<()> {
+fn create_dir(dir: &Path) -> Result<()> {
     fs::create_dir_all(dir).map_err(|error| {
-        let sentence = format!("Unable to create {}: {error}", dir.display());
-        StorageFault::new(FaultKind::Io, dir, sentence)
+        let message = format!("Unable to create {}: {error}", dir.display());
+        StorageFault::new(FaultKind::Io, dir, message)
     })
 }

@@ -1,4 +1,5 @@
-//! The names in a partition's directory, and where that directory is.
+//! Classifies the files in a partition's directory by their names, and finds that directory from a
+//! path.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -19,7 +20,7 @@ use super::fs;
 /// The directory of the metadata partition inside the metadata log directory.
 pub const PARTITION_DIR: &str = "__cluster_metadata-0";
 
-/// The small files of Java and kraftd.
+/// The small state files that the Java controller and kraftd keep in the partition's directory.
 const SMALL_FILES: [&str; 8] = [
     ORIGIN_FILE,
     GUARD_FILE,
@@ -31,10 +32,10 @@ const SMALL_FILES: [&str; 8] = [
     QUORUM_STATE_FILE,
 ];
 
-/// The name of a directory of [`Listing::set_aside`], before its number.
+/// The name prefix of the numbered directories into which a repair moves damaged files.
 pub(crate) const SET_ASIDE: &str = "damaged-";
 
-/// The name of a directory with a log that `apply` has replaced, before its number.
+/// The name prefix of the numbered directories that keep a log which `apply` has replaced.
 pub const REPLACED: &str = "replaced-";
 
 /// The directories that a path on the command line refers to.
@@ -47,10 +48,10 @@ pub struct Location {
 }
 
 impl Location {
-    /// `path` is a log directory or a partition's directory.
+    /// Finds both directories from `path`, which may be a log directory or a partition's directory.
     pub fn of(path: &Path) -> Self {
         let has_meta = |dir: &Path| fs::exists(&dir.join(META_PROPERTIES_FILE));
-        let inner = path.join(PARTITION_DIR);
+        let partition = path.join(PARTITION_DIR);
         if path.file_name().is_some_and(|name| name == PARTITION_DIR) {
             let parent = match path.parent() {
                 Some(parent) if parent != Path::new("") => parent,
@@ -61,38 +62,42 @@ impl Location {
                 partition: path.to_path_buf(),
             };
         }
-        match fs::is_dir(&inner) || has_meta(path) {
-            true => Self {
+
+        if fs::is_dir(&partition) || has_meta(path) {
+            return Self {
                 root: Some(path.to_path_buf()),
-                partition: inner,
-            },
-            false => Self {
-                root: None,
-                partition: path.to_path_buf(),
-            },
+                partition,
+            };
+        }
+
+        // Anything else is taken for a partition's directory under another name.
+        Self {
+            root: None,
+            partition: path.to_path_buf(),
         }
     }
 }
 
-/// The files of a partition's directory by their names.
+/// The files of a partition's directory, classified by their names.
 #[derive(Debug, Default)]
 pub struct Listing {
-    /// Segments by base offset.
+    /// The base offsets of the log segments.
     pub logs: BTreeSet<Offset>,
-    /// Finished snapshots, the bootstrap snapshot included.
+    /// The ids of the finished snapshots, including the bootstrap snapshot.
     pub checkpoints: BTreeSet<OffsetAndEpoch>,
-    /// Offsets at which Java or kraftd closed a segment, or a start found the end of the log: the
-    /// names of the producer snapshots.
+    /// The offsets in the names of the producer snapshots. At each, a controller closed a segment
+    /// or a start found the end of the log, so the log was durable up to there.
     pub(crate) closed_at: BTreeSet<Offset>,
-    /// Indexes and producer snapshots.
+    /// The index files and producer snapshots that accompany the segments.
     pub(crate) beside_logs: Vec<PathBuf>,
-    /// Files that a start deletes: unfinished, temporary and retired ones, indexes without a log.
+    /// The files that a start deletes: unfinished, temporary and `*.deleted` ones, and indexes
+    /// without a segment.
     pub(crate) leftovers: Vec<PathBuf>,
-    /// Directories with the files that a repair has replaced.
+    /// The `damaged-N` directories, with the files that a repair has replaced.
     pub(crate) set_aside: Vec<PathBuf>,
-    /// Files that neither Java nor kraftd creates. A start ignores them.
+    /// Files that neither the Java controller nor kraftd creates. A start ignores them.
     pub(crate) strays: Vec<PathBuf>,
-    /// There is a `kraftd-commit`, and Java has not run since it was written.
+    /// Whether `kraftd-commit` exists, and the Java controller has not run since it was written.
     pub(crate) has_current_commit: bool,
 }
 
@@ -103,16 +108,20 @@ pub(crate) fn names(dir: &Path) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// Sorts the names in `dir`, which may be missing.
+/// Lists and classifies the files in the partition's directory `dir`. A missing directory counts as
+/// empty.
 pub fn list(dir: &Path) -> Result<Listing> {
     let mut listing = Listing::default();
     if !fs::exists(dir) {
         return Ok(listing);
     }
-    let mut indexes = Vec::new();
+
+    // The Java controller deletes the guard file of `kraftd-vote` when it starts.
     let names = names(dir)?;
     let has = |file: &str| names.iter().any(|name| name == file);
     listing.has_current_commit = has(COMMIT_FILE) && (has(GUARD_FILE) || !has(VOTE_FILE));
+
+    let mut indexes = Vec::new();
     for name in names {
         let path = dir.join(&name);
         if let Some(base) = numbered(&name, "log") {
@@ -134,35 +143,36 @@ pub fn list(dir: &Path) -> Result<Listing> {
             listing.strays.push(path);
         }
     }
+
     indexes.retain(|(base, _)| !listing.logs.contains(base));
     let without_log = indexes.into_iter().map(|(_, path)| path);
     listing.leftovers.extend(without_log);
     Ok(listing)
 }
 
-/// The offset in a name of twenty digits, a dot and `extension`.
+/// Parses the offset from a file name that consists of twenty digits, a dot and `extension`.
 pub(crate) fn numbered(name: &str, extension: &str) -> Option<Offset> {
     let digits = name.strip_suffix(extension)?.strip_suffix('.')?;
-    number(digits, 20).map(Offset)
+    parse_fixed_width(digits, 20).map(Offset)
 }
 
-/// The id in the name of a finished snapshot.
+/// Parses the snapshot id from the file name of a finished snapshot.
 pub(crate) fn checkpoint_id(name: &str) -> Option<OffsetAndEpoch> {
     let (offset, epoch) = name.strip_suffix(".checkpoint")?.split_once('-')?;
     Some(OffsetAndEpoch {
-        offset: Offset(number(offset, 20)?),
-        epoch: Epoch(number(epoch, 10)?),
+        offset: Offset(parse_fixed_width(offset, 20)?),
+        epoch: Epoch(parse_fixed_width(epoch, 10)?),
     })
 }
 
-/// The name of a finished snapshot.
+/// The file name of the finished snapshot `id`.
 pub fn checkpoint_name(id: OffsetAndEpoch) -> String {
     format!("{:020}-{:010}.checkpoint", id.offset.0, id.epoch.0)
 }
 
-fn number<T: std::str::FromStr>(digits: &str, width: usize) -> Option<T> {
+fn parse_fixed_width<T: std::str::FromStr>(digits: &str, width: usize) -> Option<T> {
     let is_number = digits.len() == width && digits.bytes().all(|byte| byte.is_ascii_digit());
-    is_number.then(|| digits.parse().ok()).flatten()
+    if is_number { digits.parse().ok() } else { None }
 }
 
 fn is_leftover(name: &str) -> bool {

@@ -1,5 +1,6 @@
-//! Finds a log directory that is one level off. `cp -r` and `scp -r` put a copy below an existing
-//! directory, and a setting can name the parent or a child. Formatting would start an empty node.
+//! Detects a configured log directory that is one level above or below the node's data. `cp -r` and
+//! `scp -r` put a copy below an existing directory, and a config can name the parent or a child.
+//! Formatting such a directory would start an empty node.
 
 use std::path::{Path, PathBuf};
 
@@ -9,15 +10,16 @@ use super::fs;
 use super::listing;
 use super::named::NamedPath;
 
-/// A copy of the whole output of `move` or `recover` has its directories on the second level.
+/// How many levels below a directory are searched. A copy of the whole output of `kraftd move` or
+/// `kraftd recover` has its log directories on the second level.
 const DEPTH_MAX: usize = 2;
 
 pub(super) fn is_formatted(dir: &Path) -> bool {
     fs::exists(&dir.join(META_PROPERTIES_FILE))
 }
 
-/// The formatted directories on the nearest level below `dir`, except the `own` ones.
-fn below(dir: &Path, own: &[&Path]) -> Vec<PathBuf> {
+/// The formatted directories on the nearest level below `dir`, except the node's `configured` ones.
+fn formatted_dirs_below(dir: &Path, configured: &[&Path]) -> Vec<PathBuf> {
     let mut level = vec![dir.to_path_buf()];
     for _ in 0..DEPTH_MAX {
         let children = level.iter().flat_map(|parent| {
@@ -25,34 +27,42 @@ fn below(dir: &Path, own: &[&Path]) -> Vec<PathBuf> {
             let names = listing::names(parent).unwrap_or_default();
             names.into_iter().map(|name| parent.join(name))
         });
-        level =
-            Vec::from_iter(children.filter(|child| fs::is_dir(child) && !own.contains(&&**child)));
-        let found = Vec::from_iter(level.iter().filter(|child| is_formatted(child)).cloned());
-        if !found.is_empty() {
-            return found;
+        level = Vec::from_iter(
+            children.filter(|child| fs::is_dir(child) && !configured.contains(&&**child)),
+        );
+
+        let formatted = Vec::from_iter(level.iter().filter(|child| is_formatted(child)).cloned());
+        if !formatted.is_empty() {
+            return formatted;
         }
     }
     Vec::new()
 }
 
 /// Refuses `dir` if a formatted directory lies inside it, or if `dir` is unformatted and lies
-/// inside one. The `own` directories of the node do not count.
-pub(crate) fn check<'a>(dir: impl Into<NamedPath<'a>>, own: &[&Path]) -> Result<()> {
+/// inside one. The node's `configured` log directories do not count.
+pub(crate) fn check<'a>(dir: impl Into<NamedPath<'a>>, configured: &[&Path]) -> Result<()> {
     let named = dir.into();
     let dir = named.path;
-    let shown = named.name.display();
+    let dir_name = named.name.display();
 
-    let is_other = |parent: &&Path| is_formatted(parent) && !own.contains(parent);
-    let parent = dir.parent().filter(is_other).filter(|_| !is_formatted(dir));
-    let (what, help) = match (below(dir, own).as_slice(), parent) {
+    let is_other_log_dir = |parent: &&Path| is_formatted(parent) && !configured.contains(parent);
+    let enclosing = dir
+        .parent()
+        .filter(|parent| is_other_log_dir(parent) && !is_formatted(dir));
+
+    let (what, help) = match (formatted_dirs_below(dir, configured).as_slice(), enclosing) {
         ([], None) => return Ok(()),
         ([], Some(parent)) => (
-            format!("{shown} lies inside the log directory {}", parent.display()),
+            format!(
+                "{dir_name} lies inside the log directory {}",
+                parent.display()
+            ),
             "use that directory instead, or one outside it.",
         ),
         ([first, more @ ..], _) => (
             format!(
-                "{shown} contains the log directory {}{}",
+                "{dir_name} contains the log directory {}{}",
                 named.name_of(first).display(),
                 if more.is_empty() { "" } else { " and others" }
             ),

@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-/// The user knows a temporary copy only by its source: a backup file, or the address of a cluster.
-/// Any other path is its own name.
+/// A path to read, with the name that messages show for it. The user knows a temporary copy only by
+/// its source, such as a backup file or the address of a cluster. For any other path, the two are
+/// equal.
 #[derive(Clone, Copy, Debug)]
 pub struct NamedPath<'a> {
     pub path: &'a Path,

@@ -12,18 +12,21 @@ use super::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
 use super::fs;
 use super::listing::{self, Location};
 
-/// The stray folders of the log directory at `path`; none if `path` is something else.
+/// Lists the stray partition folders in the log directory at `path`. The list is empty if `path` is
+/// no log directory.
 ///
 /// # Errors
-/// The directory cannot be read.
+/// When the directory cannot be read.
 pub fn list(path: &Path) -> Result<Vec<Stray>> {
     let Some(root) = Location::of(path).root else {
         return Ok(Vec::new());
     };
-    // `fsck` reports an invalid file.
+
+    // An invalid `meta.properties` is ignored here, because `fsck` reports it.
     let meta = MetaProperties::read(&root.join(META_PROPERTIES_FILE)).unwrap_or_default();
     let broker = meta.and_then(|meta| meta.node_id);
-    let stray = |folder: String| {
+
+    let parse_stray = |folder: String| {
         let (partition, _) = folder.strip_suffix("-stray")?.rsplit_once('.')?;
         let (_, index) = partition.rsplit_once('-')?;
         let dir = Some(root.join(&folder)).filter(|dir| fs::is_dir(dir))?;
@@ -35,6 +38,6 @@ pub fn list(path: &Path) -> Result<Vec<Stray>> {
         })
     };
     Ok(Vec::from_iter(
-        listing::names(&root)?.into_iter().filter_map(stray),
+        listing::names(&root)?.into_iter().filter_map(parse_stray),
     ))
 }
