@@ -85,7 +85,7 @@ impl Apply {
 fn has_new_identity(disk: &Memory) -> Result<bool, String> {
     let _mounted = disk.mount();
     let found = MetaProperties::read(&Path::new(ROOT).join(META_PROPERTIES_FILE));
-    Ok(found.map_err(|fault| fault.sentence)? == Some(identity(NEW_EPOCH)))
+    Ok(found.map_err(|fault| fault.to_string())? == Some(identity(NEW_EPOCH)))
 }
 
 fn has_new_file(disk: &Memory) -> bool {
@@ -119,7 +119,7 @@ impl Tool for Apply {
         replacement
             .write()
             .map(drop)
-            .map_err(|fault| fault.sentence)
+            .map_err(|fault| fault.to_string())
     }
 
     fn is_safe(&self, disk: &Memory) -> Verdict {
@@ -172,7 +172,7 @@ impl Tool for Apply {
             "a temporary file is left",
         )?;
         let started = open(&disk.fork())
-            .map_err(|fault| fault.sentence)?
+            .map_err(|fault| fault.to_string())?
             .recovered;
         let mut epochs = started.snapshots.iter().map(|id| id.epoch.0);
         law(

@@ -44,7 +44,7 @@ pub(super) fn write_folder(root: &Path, epoch: i32) -> Verdict {
     };
     content
         .write(root, &identity(epoch))
-        .map_err(|fault| fault.sentence)
+        .map_err(|fault| fault.to_string())
 }
 
 struct Folder {

@@ -131,7 +131,9 @@ impl Life {
         self.name = "format".to_owned();
         let formatted = Promise::exactly(&State::formatted());
         let work = |process: &mut Process| {
-            process.failure = state::format(&process.memory).err().map(|it| it.sentence);
+            process.failure = state::format(&process.memory)
+                .err()
+                .map(|it| it.to_string());
             process.failure.is_none().then(|| process.memory.calls())
         };
         self.process
@@ -165,7 +167,7 @@ impl Life {
                 self.process.store = Some(opened.disk);
                 self.process.state = found;
             }
-            Err(fault) => self.process.failure = Some(fault.sentence),
+            Err(fault) => self.process.failure = Some(fault.to_string()),
         }
         Ok(())
     }

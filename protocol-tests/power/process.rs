@@ -116,7 +116,7 @@ impl Process {
                 &mut |completion| done.push((process.memory.calls(), completion)),
                 &mut |job| process.jobs.push(job),
             );
-            let next = next.map_err(|fault| fault.sentence)?;
+            let next = next.map_err(|fault| fault.to_string())?;
             assert!(next.is_none() && waiting.is_empty(), "not one group");
             Ok(())
         };
@@ -143,7 +143,7 @@ impl Process {
         self.now = self.now.plus_ms(60_000);
         let work = |process: &mut Self, _: &mut Done| {
             let store = process.store.as_mut().expect("it was started");
-            store.run_due(process.now).map_err(|it| it.sentence)?;
+            store.run_due(process.now).map_err(|it| it.to_string())?;
             assert_eq!(store.next_due(), None);
             Ok(())
         };

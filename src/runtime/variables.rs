@@ -82,7 +82,7 @@ pub(super) fn check_damage_accepted(fault: StorageFault, dir: &Path) -> anyhow::
         return Err(fault.into());
     }
 
-    let sentence = fault.sentence;
+    let sentence = fault.to_string();
     // A refused start changes no segment, and a repair or a new record changes one.
     let files = dir.read_dir().into_iter().flatten().flatten();
     let segments = files.filter(|it| it.path().extension().is_some_and(|it| it == "log"));

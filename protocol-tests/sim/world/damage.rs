@@ -139,7 +139,7 @@ impl World {
                 let is_alone = !new.options.repair.has_peers;
                 let is_of_format =
                     fault.path == snapshot::path(&partition(), OffsetAndEpoch::BOOTSTRAP);
-                liveness::halts(at, is_alone || is_of_format, &fault.sentence);
+                liveness::halts(at, is_alone || is_of_format, &fault.to_string());
                 return self.count("damage that needs a backup");
             }
         };

@@ -115,7 +115,7 @@ impl World {
         fork.set_free_bytes(None);
         let found = match self.recover(at, old, &fork, false) {
             Ok(opened) => opened.recovered,
-            Err(fault) => return liveness::halts(at, false, &fault.sentence),
+            Err(fault) => return liveness::halts(at, false, &fault.to_string()),
         };
         let log = self.laws.logs.up_to(disk::last(&found), found.log_start);
         if replacements_noticed::needs_option(at, &replaced, old, (&found, &log)) {

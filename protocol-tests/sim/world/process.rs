@@ -105,7 +105,7 @@ impl World {
             fork.set_free_bytes(None);
             fork.lose_unsynced();
             let again = self.recover(at, disk, &fork, false).map(|it| it.recovered);
-            writes_survive::is_durable(at, found, again.map_err(|it| it.sentence));
+            writes_survive::is_durable(at, found, again.map_err(|it| it.to_string()));
         }
     }
 
@@ -120,7 +120,7 @@ impl World {
         let mut opened = self.recover(at, disk, &memory, *accept_lost_log);
         if opened.is_err() && disk.is_damaged && !disk.is_failing() && !memory.is_dead() {
             if let Err(fault) = &opened {
-                liveness::halts(at, !disk.options.repair.has_peers, &fault.sentence);
+                liveness::halts(at, !disk.options.repair.has_peers, &fault.to_string());
             }
             *accept_lost_log = true;
             opened = self.recover(at, disk, &memory, true);
@@ -135,7 +135,7 @@ impl World {
         }
         memory.stop_after(u32::MAX.into());
         if let Err(fault) = &opened {
-            liveness::halts(at, self.hosts[at].disk.is_failing(), &fault.sentence);
+            liveness::halts(at, self.hosts[at].disk.is_failing(), &fault.to_string());
             memory.revive();
         }
         opened.ok()
@@ -177,7 +177,7 @@ impl World {
                     disk.is_damaged |= writes_survive::is_doubted(disk, found, has_stepped);
                     disk.found(found, &self.laws.logs);
                 }
-                Err(fault) => liveness::halts(at, false, &fault.sentence),
+                Err(fault) => liveness::halts(at, false, &fault.to_string()),
             }
             self.note_voters(at);
         }
@@ -248,7 +248,7 @@ impl World {
                 let (found, has_stepped) = (&opened.recovered, self.wall_clock.has_stepped);
                 writes_survive::holds(at, disk, found, has_stepped, &mut self.counts);
             }
-            Err(fault) => liveness::halts(at, false, &fault.sentence),
+            Err(fault) => liveness::halts(at, false, &fault.to_string()),
         }
     }
 

@@ -175,7 +175,7 @@ impl World {
                 .for_each(|it| process.commands.push_front(it)),
             Err(fault) => {
                 process.commands.clear();
-                done.push(Completion::Failed(fault.sentence));
+                done.push(Completion::Failed(fault.to_string()));
             }
         }
         drop(mounted);

@@ -99,8 +99,8 @@ pub(super) fn dump(
         match open(path) {
             Ok(source) => {
                 let unusable = source.unusable.iter();
-                complaints.extend(unusable.map(|fault| fault.sentence.clone()));
-                complaints.extend(source.of_another_topic().map(|fault| fault.sentence));
+                complaints.extend(unusable.map(|fault| fault.to_string()));
+                complaints.extend(source.of_another_topic().map(|fault| fault.to_string()));
                 if source.files().next().is_none() {
                     let place = path.display();
                     complaints.push(format!("{place} has neither a segment nor a checkpoint."));
@@ -208,7 +208,7 @@ impl Dump<'_> {
                     }
                     self.printer.damage(&damage, out)?;
                 }
-                Err(fault) => self.complain(&fault.sentence),
+                Err(fault) => self.complain(&fault.to_string()),
             }
         }
         self.done += file.bytes;

@@ -40,7 +40,7 @@ impl Verdict {
             Ok(Item::Batch { position, batch }) => self.batch(file, position, &batch),
             Ok(Item::Damage(damage)) if is_being_written(file, &damage) => {}
             Ok(Item::Damage(damage)) => self.add(name(damage.kind), damage.sentence),
-            Err(fault) => self.add("io", fault.sentence),
+            Err(fault) => self.add("io", fault.to_string()),
         }
     }
 
@@ -105,7 +105,7 @@ pub(super) fn verify(sources: &[Source], json: bool, out: &mut dyn Write) -> io:
             let verdict = &mut verdicts[at].1;
             match item {
                 Ok((file, item)) => verdict.item(file, Ok(item)),
-                Err(fault) => verdict.add("io", fault.sentence),
+                Err(fault) => verdict.add("io", fault.to_string()),
             }
         }
         for (path, verdict) in &verdicts {

@@ -275,7 +275,7 @@ fn unformatted(
             }
             Err(fault) => {
                 *output += &ignored(&dir);
-                report::complain(&fault.sentence);
+                report::complain(&fault.to_string());
             }
         }
     }

@@ -326,9 +326,7 @@ pub(super) fn load_with(
     let is_open_end = !matches!(target, Target::Offset(_));
     let mut lacks_records = is_open_end && !source.unusable.is_empty();
     let ignored = replay.skipped().iter().chain(&source.unusable);
-    let mut notes: Vec<String> = ignored
-        .map(|fault| format!("ignored: {}", fault.sentence))
-        .collect();
+    let mut notes: Vec<String> = ignored.map(|fault| format!("ignored: {fault}")).collect();
     if let Some(damage) = replay.damage() {
         let is_torn = damage.kind == DamageKind::TornTail;
         if replay.newest().is_none() && (!is_directory(&source) || !is_torn) {
@@ -357,7 +355,7 @@ pub(super) fn load_with(
     }
     if let Some(fault) = source.of_another_topic() {
         lacks_records = true;
-        notes.push(fault.sentence);
+        notes.push(fault.to_string());
     }
     if let Some(note) = without_log(&source, provenance) {
         lacks_records |= is_open_end && took_part(&source);

@@ -25,29 +25,28 @@ pub enum FaultKind {
 
 /// An error that names the file, what was found, what was expected and what to do.
 #[derive(Clone, Debug, thiserror::Error)]
-#[error("{sentence}")]
+#[error("{what}{punctuation}{}", help.as_deref().unwrap_or_default())]
 pub struct StorageFault {
     pub kind: FaultKind,
     /// The file or directory that the error is about.
     pub path: PathBuf,
-    /// The whole message in one sentence.
-    pub sentence: String,
-    /// `sentence` without `help`, for a caller that shows the two separately.
+    /// What went wrong: the first part of the message.
     pub what: String,
-    /// What to do, as at the end of `sentence`, if it can be shown separately.
+    /// The punctuation that ends `what` in the message, and separates it from `help`.
+    pub(super) punctuation: &'static str,
+    /// What to do: the last part of the message, if it can be shown separately.
     pub help: Option<String>,
-    /// The remedies in `sentence` include `--accept-lost-log`.
+    /// Whether the message offers `--accept-lost-log` as a fix.
     pub offers_loss: bool,
 }
 
 impl StorageFault {
-    pub(crate) fn new(kind: FaultKind, path: &Path, sentence: impl Into<String>) -> Self {
-        let sentence = sentence.into();
+    pub(crate) fn new(kind: FaultKind, path: &Path, what: impl Into<String>) -> Self {
         Self {
             kind,
             path: path.to_path_buf(),
-            what: sentence.clone(),
-            sentence,
+            what: what.into(),
+            punctuation: "",
             help: None,
             offers_loss: false,
         }
@@ -56,16 +55,23 @@ impl StorageFault {
     /// An error whose `what` has no full stop, so that another message can quote it as a clause.
     pub(crate) fn from_clause(kind: FaultKind, path: &Path, what: &str) -> Self {
         Self {
-            sentence: format!("{what}."),
+            punctuation: ".",
             ..Self::new(kind, path, what)
         }
     }
 
-    /// Appends what to do to a sentence without a full stop.
+    /// Adds what to do after a semicolon, to a message without a full stop.
     pub(crate) fn with_help(mut self, help: impl Into<String>) -> Self {
-        let help = help.into();
-        self.sentence = format!("{}; {help}", self.sentence);
-        self.help = Some(help);
+        self.punctuation = "; ";
+        self.help = Some(help.into());
+        self
+    }
+
+    /// Adds what to do as a new sentence, to a message that ends with a full stop.
+    pub(crate) fn with_help_sentence(mut self, help: &str) -> Self {
+        // The full stop is a part of `what`, unless that is a clause.
+        self.punctuation = if self.punctuation == "." { ". " } else { " " };
+        self.help = Some(help.to_owned());
         self
     }
 
@@ -85,20 +91,21 @@ impl StorageFault {
             }
             _ => "check the disk and the log of the operating system.",
         };
+
         let kind = match error.kind() {
             Kind::StorageFull | Kind::QuotaExceeded => FaultKind::NoSpace,
             _ => FaultKind::Io,
         };
-        let sentence = format!("Failed to {action} {}: {error}", path.display());
-        Self::new(kind, path, sentence).with_help(help)
+        let what = format!("Failed to {action} {}: {error}", path.display());
+        Self::new(kind, path, what).with_help(help)
     }
 }
 
 impl From<StorageFault> for Failure {
     fn from(fault: StorageFault) -> Self {
         match fault.kind {
-            FaultKind::Unsupported => FailureKind::TooNew.with(fault.sentence),
-            _ => FailureKind::Unreadable.with(fault.sentence),
+            FaultKind::Unsupported => FailureKind::TooNew.with(fault.to_string()),
+            _ => FailureKind::Unreadable.with(fault.to_string()),
         }
     }
 }
@@ -156,7 +163,7 @@ mod tests {
                         epoch_checkpoint::read(&path).err(),
                     ];
                     for fault in faults.into_iter().flatten() {
-                        let sentence = fault.sentence.replace(path.to_str().unwrap(), "");
+                        let sentence = fault.to_string().replace(path.to_str().unwrap(), "");
                         assert!(sentence.len() < 700, "{head}: {fault}");
                         let help = fault.help.as_ref().expect("fsck shows it");
                         assert!(sentence.ends_with(help.as_str()), "{fault}");
@@ -174,8 +181,8 @@ mod tests {
             (io::ErrorKind::Other, "of the operating system."),
         ] {
             let fault = StorageFault::io("read", Path::new("/d/x: y; z"), &kind.into());
-            assert!(fault.sentence.starts_with("Failed to read /d/x: y; z: "));
-            assert!(fault.sentence.ends_with(words), "{fault}");
+            assert!(fault.to_string().starts_with("Failed to read /d/x: y; z: "));
+            assert!(fault.to_string().ends_with(words), "{fault}");
             assert!(fault.help.unwrap().ends_with(words));
         }
     }

@@ -67,7 +67,7 @@ mod tests {
     #[cfg(target_os = "linux")]
     fn mount_point_is_refused_but_not_a_link_to_it() {
         let fault = check_replaceable(Path::new("/proc")).unwrap_err();
-        assert!(fault.sentence.contains("is a mount point"), "{fault}");
+        assert!(fault.to_string().contains("is a mount point"), "{fault}");
         let dir = tempfile::tempdir().unwrap();
         let link = dir.path().join("link");
         std::os::unix::fs::symlink("/proc", &link).unwrap();

@@ -303,7 +303,7 @@ mod tests {
         ] {
             let fault = read_text(text).unwrap_err();
             assert_eq!(fault.kind, kind, "{text}");
-            assert!(fault.sentence.contains(part), "{fault}");
+            assert!(fault.to_string().contains(part), "{fault}");
         }
         // An empty file is valid here; the checks of all directories refuse it.
         assert_eq!(read_text("").unwrap().unwrap().cluster_id, None);

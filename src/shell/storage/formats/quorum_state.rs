@@ -269,7 +269,7 @@ mod tests {
         ] {
             let fault = read_text(text).unwrap_err();
             assert_eq!(fault.kind, FaultKind::Damaged, "{text}");
-            assert!(fault.sentence.contains("quorum-state"), "{fault}");
+            assert!(fault.to_string().contains("quorum-state"), "{fault}");
         }
     }
 
@@ -278,6 +278,6 @@ mod tests {
         let text = r#"{"leaderId":1,"leaderEpoch":1,"votedId":-1,"data_version":9}"#;
         let fault = read_text(text).unwrap_err();
         assert_eq!(fault.kind, FaultKind::Unsupported);
-        assert!(fault.sentence.contains("data_version 9"), "{fault}");
+        assert!(fault.to_string().contains("data_version 9"), "{fault}");
     }
 }

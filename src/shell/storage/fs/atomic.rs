@@ -165,7 +165,7 @@ mod tests {
         replace(&path, b"one").unwrap();
         fs::create_dir(dir.path().join("quorum-state.tmp")).unwrap();
         let fault = replace(&path, b"two").unwrap_err();
-        assert!(fault.sentence.contains("quorum-state.tmp"), "{fault}");
+        assert!(fault.to_string().contains("quorum-state.tmp"), "{fault}");
         assert_eq!(fs::read(&path).unwrap(), b"one");
     }
 
@@ -177,7 +177,7 @@ mod tests {
             create(&path);
             let fault = open_if_present(&path).unwrap_err();
             assert_eq!(fault.kind, FaultKind::Damaged, "{fault}");
-            assert!(fault.sentence.contains(words), "{fault}");
+            assert!(fault.to_string().contains(words), "{fault}");
             drop(fs::remove_file(&path).or_else(|_| fs::remove_dir(&path)));
         }
         assert!(open_if_present(&path).unwrap().is_none());

@@ -413,7 +413,10 @@ mod tests {
         let before = contents(dir.path());
         let fault = open(&small(dir.path())).unwrap_err();
         for word in ["0005.checkpoint", "restore the directory"] {
-            assert!(fault.sentence.contains(word), "{word} is not in: {fault}");
+            assert!(
+                fault.to_string().contains(word),
+                "{word} is not in: {fault}"
+            );
         }
         assert_eq!(contents(dir.path()), before, "nothing is changed");
     }

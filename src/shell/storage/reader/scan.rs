@@ -309,7 +309,7 @@ mod tests {
         assert_eq!(wire_records(path, &batch(1000)).unwrap().len(), 1000);
         let fault = wire_records(path, &batch(1001)).unwrap_err();
         assert_eq!(fault.kind, FaultKind::Unsupported);
-        assert!(fault.sentence.contains("at offset 5"), "{fault}");
+        assert!(fault.to_string().contains("at offset 5"), "{fault}");
     }
 
     fn walk(bytes: &[u8]) -> (usize, Next) {

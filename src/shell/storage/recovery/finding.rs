@@ -115,7 +115,7 @@ impl Finding {
     /// Turns the error about an invalid file into a finding that prevents a start.
     pub(crate) fn from_fault(check: &'static str, fault: StorageFault) -> Self {
         let advice = fault.help.as_deref();
-        let finding = Self::new(Severity::Wrong, check, &fault.path, fault.sentence)
+        let finding = Self::new(Severity::Wrong, check, &fault.path, fault.to_string())
             .advise(advice.unwrap_or("Restore the file from a copy, if there is one."));
         Self {
             is_advice_in_what: advice.is_some(),

@@ -122,11 +122,7 @@ pub(crate) fn check_metadata(root: &Path) -> Result<()> {
         root.join(META_PROPERTIES_FILE).display()
     );
     let fault = StorageFault::from_clause(FaultKind::Missing, &partition, &what);
-    Err(StorageFault {
-        sentence: format!("{} {help}", fault.sentence),
-        help: Some(help.to_owned()),
-        ..fault
-    })
+    Err(fault.with_help_sentence(help))
 }
 
 #[cfg(test)]
@@ -169,7 +165,7 @@ mod tests {
                 fs::write(dir.join(META_PROPERTIES_FILE), "").unwrap();
             }
             let fault = check_placement(&paths(own)[0], &paths(own)).err();
-            let text = fault.map(|fault| fault.sentence).unwrap_or_default();
+            let text = fault.map(|fault| fault.to_string()).unwrap_or_default();
             let text = text.replace(root.path().to_str().unwrap(), "");
             let start = text.split_inclusive(';').next().unwrap_or_default();
             assert_eq!(start, expected, "{formatted} for {own}");
@@ -183,8 +179,8 @@ mod tests {
         for wanted in [None, Some("other")] {
             let fault = check_unformatted(dir.path(), wanted).unwrap_err();
             assert_eq!(fault.kind, FaultKind::Identity);
-            assert!(fault.sentence.contains("put the file back"), "{fault}");
-            assert!(fault.sentence.contains("with an unknown id"), "{fault}");
+            assert!(fault.to_string().contains("put the file back"), "{fault}");
+            assert!(fault.to_string().contains("with an unknown id"), "{fault}");
         }
         let mark = commit_file::CommitMark {
             sequence: 1,
@@ -195,7 +191,7 @@ mod tests {
         drop(commit_file::CommitFile::open(&path, mark).unwrap());
         let fault = check_unformatted(dir.path(), Some("other")).unwrap_err();
         let words = "of the cluster mine and not of other";
-        assert!(fault.sentence.contains(words), "{fault}");
+        assert!(fault.to_string().contains(words), "{fault}");
         assert!(check_unformatted(dir.path(), None).is_err());
         check_unformatted(dir.path(), Some("mine")).unwrap();
         // An interrupted format can be repeated.
@@ -219,15 +215,15 @@ mod tests {
                 mark_started(dir.path()).unwrap();
                 let fault = check_metadata(dir.path()).unwrap_err();
                 assert_eq!(fault.kind, FaultKind::Missing);
-                assert!(fault.sentence.contains("is missing"), "{fault}");
+                assert!(fault.to_string().contains("is missing"), "{fault}");
                 fs::create_dir(&partition).unwrap();
                 // A new volume has a directory, a crash can leave an empty checkpoint.
                 fs::create_dir(partition.join("lost+found")).unwrap();
                 let zero = snapshot::path(&partition, OffsetAndEpoch::BOOTSTRAP);
                 fs::write(zero, b"").unwrap();
                 let fault = check_metadata(dir.path()).unwrap_err();
-                assert!(fault.sentence.contains("no log segment"), "{fault}");
-                assert!(fault.sentence.contains("Mount it"), "{fault}");
+                assert!(fault.to_string().contains("no log segment"), "{fault}");
+                assert!(fault.to_string().contains("Mount it"), "{fault}");
             }
         }
     }

@@ -148,7 +148,7 @@ fn summarize(file: &MetadataFile) -> Result<std::result::Result<Summary, Finding
                 .at(damage.position, damage.offset)
         })),
         Err(fault) if fault.kind == FaultKind::Unsupported => {
-            let what = fault.sentence;
+            let what = fault.to_string();
             let finding = Finding::new(Severity::Wrong, "control-record", &file.path, what);
             Ok(Err(finding))
         }

@@ -90,11 +90,7 @@ fn with_help(fault: StorageFault) -> StorageFault {
         FaultKind::Unsupported => "Start the release that wrote it.",
         _ => return fault,
     };
-    StorageFault {
-        sentence: format!("{} {help}", fault.sentence),
-        help: Some(help.to_owned()),
-        ..fault
-    }
+    fault.with_help_sentence(help)
 }
 
 fn read(path: &Path, file: &SnapshotFile) -> Result<(Vec<VersionedRecord>, Vec<ControlRecord>)> {
@@ -151,8 +147,11 @@ mod tests {
             std::fs::write(&path, [7; 100]).unwrap();
             let fault = load(dir.path()).unwrap_err();
             assert_eq!(fault.kind, FaultKind::Damaged);
-            assert!(fault.sentence.contains(path.to_str().unwrap()), "{fault}");
-            assert!(fault.sentence.contains("format it again"), "{fault}");
+            assert!(
+                fault.to_string().contains(path.to_str().unwrap()),
+                "{fault}"
+            );
+            assert!(fault.to_string().contains("format it again"), "{fault}");
             std::fs::remove_file(&path).unwrap();
         }
     }

@@ -133,8 +133,8 @@ impl Receiving {
 /// an operator can free.
 fn to_receive_error(fault: StorageFault) -> Result<ReceiveError> {
     match fault.kind {
-        FaultKind::Damaged | FaultKind::Unsupported => Ok(ReceiveError::Invalid(fault.sentence)),
-        FaultKind::NoSpace => Ok(ReceiveError::NoSpace(fault.sentence)),
+        FaultKind::Damaged | FaultKind::Unsupported => Ok(ReceiveError::Invalid(fault.to_string())),
+        FaultKind::NoSpace => Ok(ReceiveError::NoSpace(fault.to_string())),
         _ => Err(fault),
     }
 }

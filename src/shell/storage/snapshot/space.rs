@@ -64,7 +64,7 @@ mod tests {
             for bytes in [left + 1, 1 << 60, u64::MAX] {
                 let fault = check_disk(disk, path, bytes, reserve).unwrap_err();
                 assert_eq!(fault.kind, FaultKind::NoSpace);
-                assert!(fault.sentence.contains("/d/x.part"), "{fault}");
+                assert!(fault.to_string().contains("/d/x.part"), "{fault}");
             }
         }
     }

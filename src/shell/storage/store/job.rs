@@ -115,7 +115,7 @@ impl Job {
     /// Runs the job and returns its completion. `None` if it wrote a snapshot that was cancelled.
     pub fn run(self) -> Option<Completion> {
         self.try_run()
-            .unwrap_or_else(|fault| Some(Completion::Failed(fault.sentence)))
+            .unwrap_or_else(|fault| Some(Completion::Failed(fault.to_string())))
     }
 
     fn try_run(self) -> Result<Option<Completion>> {
@@ -140,7 +140,7 @@ impl Job {
                 // A failed read does not stop the process: this node needs the snapshot only at its
                 // next start, which checks it again.
                 let chunk = read_snapshot(&dir, id, position, max_bytes)
-                    .unwrap_or_else(|fault| SnapshotChunk::Failed(fault.sentence));
+                    .unwrap_or_else(|fault| SnapshotChunk::Failed(fault.to_string()));
                 Completion::SnapshotRead { token, chunk }
             }
             Work::WriteSnapshot {
@@ -162,7 +162,7 @@ impl Job {
                 // too full for a snapshot can have space for the log.
                 Outcome::Failed(fault) => Completion::SnapshotNotWritten {
                     id: order.id,
-                    reason: fault.sentence,
+                    reason: fault.to_string(),
                 },
             },
             Work::CheckSnapshot(dir, id, received) => {

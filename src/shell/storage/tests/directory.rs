@@ -53,9 +53,12 @@ fn refused(options: &DirectoryOptions, kind: FaultKind, words: &[&str]) {
     let fault = open(options, |_| ()).expect_err("must be refused");
     assert_eq!(fault.kind, kind, "{fault}");
     for word in words {
-        assert!(fault.sentence.contains(word), "{word:?} is not in: {fault}");
+        assert!(
+            fault.to_string().contains(word),
+            "{word:?} is not in: {fault}"
+        );
     }
-    assert!(!fault.sentence.contains('\n'), "{fault}");
+    assert!(!fault.to_string().contains('\n'), "{fault}");
     let after: Vec<_> = options.log_dirs.iter().map(|dir| contents(dir)).collect();
     assert_eq!(after, before, "something was written");
 }
@@ -85,13 +88,13 @@ fn file_instead_of_directory_is_refused_with_its_key() {
     let fault = open(&options(&[&file]), |_| ()).expect_err("must be refused");
     assert_eq!(fault.kind, FaultKind::Identity, "{fault}");
     for word in ["log.dirs (or log.dir) points to ", "/file", "kraftd format"] {
-        assert!(fault.sentence.contains(word), "{fault}");
+        assert!(fault.to_string().contains(word), "{fault}");
     }
     let mut other = options(&[root.path()]);
     other.metadata_log_dir.clone_from(&file);
     let fault = open(&other, |_| ()).expect_err("must be refused");
     assert!(
-        fault.sentence.starts_with("metadata.log.dir points to "),
+        fault.to_string().starts_with("metadata.log.dir points to "),
         "{fault}"
     );
 }

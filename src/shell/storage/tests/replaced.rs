@@ -45,7 +45,7 @@ fn store_writes_nothing_into_a_directory_that_replaced_its_own() {
         let before = contents(&options.dir);
         let result = store.execute(Instant(0), command, &mut || None, &mut drop, &mut drop);
         let fault = result.unwrap_err();
-        assert!(fault.sentence.contains("was replaced"), "{fault}");
+        assert!(fault.to_string().contains("was replaced"), "{fault}");
         assert_eq!(contents(&options.dir), before);
     }
 }

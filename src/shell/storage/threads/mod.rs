@@ -150,7 +150,7 @@ impl Writer {
                 completions.send(Completion::Closed);
             }
             Ok(false) => {}
-            Err(fault) => completions.send(Completion::Failed(fault.sentence)),
+            Err(fault) => completions.send(Completion::Failed(fault.to_string())),
         }
     }
 
@@ -238,7 +238,7 @@ impl Writer {
             Ok(thread) => self.snapshot_thread = Some(thread),
             Err(fault) => self.completions.send(Completion::SnapshotNotWritten {
                 id,
-                reason: fault.sentence,
+                reason: fault.to_string(),
             }),
         }
     }

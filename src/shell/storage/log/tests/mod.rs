@@ -88,7 +88,7 @@ fn removed_replaced_or_foreign_log_rejects_appends() {
         let mut log = filled(dir.path(), 3);
         change(&log.active.path);
         let refusal = log.append(batch(3, 1, 100).into_bytes()).unwrap_err();
-        assert!(refusal.sentence.contains(words), "{refusal}");
+        assert!(refusal.to_string().contains(words), "{refusal}");
     }
 }
 

@@ -76,8 +76,9 @@ fn offsets(replay: Replay<'_>) -> Vec<i64> {
 /// The offsets in the error that nothing leads to the target.
 fn not_covered(source: &Source, target: Target) -> Vec<String> {
     let fault = source.replay(target).unwrap_err();
-    let Some((_, ranges)) = fault.sentence.split_once("it covers offsets ") else {
-        assert!(fault.sentence.contains("covers no offset"), "{fault}");
+    let message = fault.to_string();
+    let Some((_, ranges)) = message.split_once("it covers offsets ") else {
+        assert!(fault.to_string().contains("covers no offset"), "{fault}");
         return Vec::new();
     };
     let ranges = ranges.trim_end_matches('.').split("; ").next().unwrap();

@@ -450,7 +450,7 @@ fn batch_without_records_is_refused() {
     });
     let fault = open(&options).unwrap_err();
     assert_eq!(fault.kind, FaultKind::Unsupported, "{fault}");
-    assert!(fault.sentence.contains("offset 30"), "{fault}");
+    assert!(fault.to_string().contains("offset 30"), "{fault}");
     assert_eq!(fs::metadata(log_file(&options)).unwrap().len(), before + 61);
 }
 
@@ -476,7 +476,7 @@ fn names_of_log_files_must_be_regular_files() {
             let fault = options.plan(false).expect_err(name);
             assert_eq!(fault.kind, FaultKind::Damaged, "{fault}");
             let expected = format!("{name} {words}");
-            assert!(fault.sentence.contains(&expected), "{expected}: {fault}");
+            assert!(fault.to_string().contains(&expected), "{expected}: {fault}");
         }
     }
 }

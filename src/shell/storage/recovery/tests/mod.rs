@@ -81,10 +81,13 @@ fn refused(options: &OpenOptions, kind: FaultKind, words: &[&str]) {
     let fault = open(options).expect_err("must be refused");
     assert_eq!(fault.kind, kind, "{fault}");
     for word in words {
-        assert!(fault.sentence.contains(word), "{word:?} is not in: {fault}");
+        assert!(
+            fault.to_string().contains(word),
+            "{word:?} is not in: {fault}"
+        );
     }
-    assert!(!fault.sentence.contains('\n'), "{fault}");
-    let names_option = fault.sentence.contains("start with --accept-lost-log");
+    assert!(!fault.to_string().contains('\n'), "{fault}");
+    let names_option = fault.to_string().contains("start with --accept-lost-log");
     assert_eq!(fault.offers_loss, names_option, "{fault}");
     assert_eq!(contents(&options.dir), before, "something was written");
 }

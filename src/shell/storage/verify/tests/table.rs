@@ -541,7 +541,10 @@ fn damage_is_found_and_refused_if_records_would_be_lost() {
             (Ok(()), Start::Starts) => {}
             (Err(fault), Start::Refused(words)) => {
                 for word in words {
-                    assert!(fault.sentence.contains(word), "{word:?}: {title}: {fault}");
+                    assert!(
+                        fault.to_string().contains(word),
+                        "{word:?}: {title}: {fault}"
+                    );
                 }
                 assert_eq!(contents(root), before, "{title}: something was written");
             }
