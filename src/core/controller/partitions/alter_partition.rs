@@ -9,8 +9,8 @@
 //!   the later slices get that error.
 //! * The requests of one broker are decided in their order. Otherwise a repeated request could be
 //!   rejected for a replica that is eligible when the slice of the first request has its turn.
-//! * The loss of the leadership fails the whole request with NOT_CONTROLLER. The broker then keeps
-//!   its changes pending, and repeats them.
+//! * If this controller loses its leadership, the whole request fails with NOT_CONTROLLER. The
+//!   broker then keeps its changes pending, and repeats them.
 
 use std::collections::BTreeSet;
 
@@ -31,15 +31,15 @@ use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
 use crate::types::ids::DIR_UNASSIGNED;
 use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
 
-/// Checks and changes each partition on its own. Their number is not limited: a broker would repeat
-/// a rejected request forever.
+/// Handles AlterPartition. Each partition is checked and changed on its own. The number of
+/// partitions is not limited, because a broker would repeat a rejected request forever.
 ///
 /// If the request names a partition again after changing it, the second change is rejected because
-/// the partition epoch has changed. Java computes both from the same state, which may write an ISR
-/// with brokers that are no longer replicas.
+/// the partition epoch has changed. The Java controller computes both from the same state, which
+/// may write an ISR with brokers that are no longer replicas.
 ///
 /// # Errors
-/// STALE_BROKER_EPOCH.
+/// STALE_BROKER_EPOCH if the sender is not registered with the epoch in the request.
 pub(in crate::controller) fn decide(
     view: &View<'_>,
     soft: &mut SoftState,
@@ -50,7 +50,7 @@ pub(in crate::controller) fn decide(
     let epoch = BrokerEpoch(request.broker_epoch);
     check_epoch(view, sender, epoch)?;
 
-    let altering = AlteringIsrs {
+    let pending = AlteringIsrs {
         sender,
         epoch,
         version,
@@ -59,49 +59,52 @@ pub(in crate::controller) fn decide(
         partitions: Vec::new().into_iter(),
         decided: 0,
     };
+
+    // An earlier request of the same broker must finish first, so this one is only queued.
     if soft.works.has_isr_changes_of(sender) {
-        return Ok(unfinished(Vec::new(), altering));
+        return Ok(unfinished_decision(Vec::new(), pending));
     }
-    Ok(step(view, soft, altering))
+    Ok(step(view, soft, pending))
 }
 
-/// Decides the next slice of a request, against the current state.
+/// Decides the next slice of an AlterPartition request, against the current working image.
 pub(in crate::controller) fn step(
     view: &View<'_>,
     soft: &mut SoftState,
-    mut altering: AlteringIsrs,
+    mut pending: AlteringIsrs,
 ) -> Decision {
-    let mut changes = Changes {
+    let mut changes = IsrChanges {
         view,
         records: soft.safeguards.draft(view),
         safeguards: &mut soft.safeguards,
-        sender: altering.sender,
-        is_sender_stale: check_epoch(view, altering.sender, altering.epoch).is_err(),
-        version: altering.version,
+        sender: pending.sender,
+        is_sender_stale: check_epoch(view, pending.sender, pending.epoch).is_err(),
+        version: pending.version,
         rules: Rules::new(SafeguardPolicy::of(view)),
-        changed: BTreeSet::new(),
+        changed_partitions: BTreeSet::new(),
     };
-    changes.add_slice(&mut altering);
+    changes.add_slice(&mut pending);
 
     let draft = changes.records;
     soft.safeguards.on_isr_changes_decided(view, &draft);
     let records = soft.safeguards.finish(view, draft);
 
-    if altering.partitions.len() + altering.topics.len() > 0 {
-        return unfinished(records, altering);
+    if pending.partitions.len() + pending.topics.len() > 0 {
+        return unfinished_decision(records, pending);
     }
-    let response = AlterPartitionResponse::default().with_topics(altering.results);
+    let response = AlterPartitionResponse::default().with_topics(pending.results);
     Decision::loose(records, Reply::AlterPartition(response))
 }
 
-fn unfinished(records: Vec<VersionedRecord>, altering: AlteringIsrs) -> Decision {
+fn unfinished_decision(records: Vec<VersionedRecord>, pending: AlteringIsrs) -> Decision {
     let unused_reply = Reply::AlterPartition(AlterPartitionResponse::default());
-    Decision::unfinished(records, unused_reply, altering)
+    Decision::unfinished(records, unused_reply, pending)
 }
 
 impl AlteringIsrs {
-    /// Begins the next topic if the current one has no partition left. False after the last one.
-    fn advance(&mut self) -> bool {
+    /// Starts the next topic if the current one has no partition left. Returns false when no topic
+    /// is left either.
+    fn advance_to_unfinished_topic(&mut self) -> bool {
         if self.partitions.len() == 0 {
             let Some(requested) = self.topics.next() else {
                 return false;
@@ -116,121 +119,134 @@ impl AlteringIsrs {
     }
 }
 
-fn rejected(index: i32, code: ErrorCode) -> reply::PartitionData {
+fn error_result(index: i32, code: ErrorCode) -> reply::PartitionData {
     reply::PartitionData::default()
         .with_partition_index(index)
         .with_error_code(code.code())
 }
 
-/// The changes of one slice.
-struct Changes<'a, 's> {
+/// Validates the ISR changes in one slice of an AlterPartition request, and collects their records.
+struct IsrChanges<'a, 's> {
     view: &'a View<'a>,
     safeguards: &'s mut Safeguards,
     sender: NodeId,
-    /// The broker has registered again, or was removed, since the first slice.
+    /// Whether the sender has registered again, or was unregistered, since the first slice.
     is_sender_stale: bool,
     version: i16,
     rules: Rules<'a>,
-    /// The partitions that have a record.
-    changed: BTreeSet<(Uuid, i32)>,
+    /// The topic id and index of each partition for which this slice has a record.
+    changed_partitions: BTreeSet<(Uuid, i32)>,
     records: DecisionDraft<'a>,
 }
 
-impl Changes<'_, '_> {
-    fn add_slice(&mut self, altering: &mut AlteringIsrs) {
+impl IsrChanges<'_, '_> {
+    /// Decides the next partitions of `pending`, as many as one step allows.
+    fn add_slice(&mut self, pending: &mut AlteringIsrs) {
         let configs = ElectionConfigs::new(self.view);
         // These partitions are spread over the whole image, so each costs twice the usual time.
-        let mut left = self.view.settings.slice.div_ceil(2);
+        let mut budget = self.view.settings.slice.div_ceil(2);
 
-        while left > 0 && altering.advance() {
-            let result = altering.results.last_mut().expect("a topic has begun");
+        while budget > 0 && pending.advance_to_unfinished_topic() {
+            let result = pending.results.last_mut().expect("a topic has begun");
             let topic = self.view.image.topic_by_id(result.topic_id);
             let topic = topic.map(|topic| (topic, configs.of_topic(topic)));
 
-            let count = altering.partitions.len().min(left);
-            for wanted in altering.partitions.by_ref().take(count) {
-                let index = wanted.partition_index;
+            let count = pending.partitions.len().min(budget);
+            for requested in pending.partitions.by_ref().take(count) {
+                let index = requested.partition_index;
                 result.partitions.push(match topic {
-                    _ if self.is_sender_stale => rejected(index, ErrorCode::StaleBrokerEpoch),
-                    Some((topic, config)) => self.add(topic, config, wanted),
-                    None => rejected(index, ErrorCode::UnknownTopicId),
+                    _ if self.is_sender_stale => error_result(index, ErrorCode::StaleBrokerEpoch),
+                    Some((topic, config)) => self.decide_partition(topic, config, requested),
+                    None => error_result(index, ErrorCode::UnknownTopicId),
                 });
             }
-            altering.decided += count;
+            pending.decided += count;
 
             // A topic without partitions costs time too.
-            left -= count.max(1);
+            budget -= count.max(1);
         }
     }
 
-    fn add(
+    /// Validates the requested ISR of one partition, adds its record, and returns its result.
+    fn decide_partition(
         &mut self,
         topic: TopicRef<'_>,
         config: ElectionConfig,
-        mut wanted: PartitionData,
+        mut requested: PartitionData,
     ) -> reply::PartitionData {
-        let index = wanted.partition_index;
+        let index = requested.partition_index;
         if self.version < 3 {
             // Version 2 has no broker epochs; -1 skips their check.
-            let member = |id: &BrokerId| {
+            let without_epoch = |id: &BrokerId| {
                 BrokerState::default()
                     .with_broker_id(*id)
                     .with_broker_epoch(-1)
             };
-            wanted.new_isr_with_epochs = wanted.new_isr.iter().map(member).collect();
+            requested.new_isr_with_epochs = requested.new_isr.iter().map(without_epoch).collect();
         }
+
         let Some(old) = topic.partition(PartitionId(index)) else {
-            return rejected(index, ErrorCode::UnknownTopicOrPartition);
+            return error_result(index, ErrorCode::UnknownTopicOrPartition);
         };
-        if self.changed.contains(&(topic.id(), index)) {
-            return rejected(index, ErrorCode::InvalidUpdateVersion);
+        if self.changed_partitions.contains(&(topic.id(), index)) {
+            return error_result(index, ErrorCode::InvalidUpdateVersion);
         }
-        if let Err(code) = check(self.view, self.sender, old, &wanted) {
-            return rejected(index, code);
+        if let Err(code) = validate_isr_change(self.view, self.sender, old, &requested) {
+            return error_result(index, code);
         }
-        let isr = wanted.new_isr_with_epochs.iter();
+
         let partition = FoundPartition {
             topic,
             index: PartitionId(index),
             state: old,
         };
-        let isr = Vec::from_iter(isr.map(|it| it.broker_id.0));
+        let isr = Vec::from_iter(
+            requested
+                .new_isr_with_epochs
+                .iter()
+                .map(|member| member.broker_id.0),
+        );
         let decision =
             self.safeguards
                 .decide_isr_change(self.view, partition, &isr, config.min_isr);
         if decision == IsrDecision::RefuseForNow {
             // The leader keeps its ISR, and repeats the request at its next check.
-            return rejected(index, ErrorCode::OperationNotAttempted);
+            return error_result(index, ErrorCode::OperationNotAttempted);
         }
+
         let change = Change::new(self.rules, partition, config.min_isr)
             .election(config.election)
             .isr(isr)
-            .recovery(wanted.leader_recovery_state);
-        let mut state = State::of(old);
-        let Some(written) = self.records.add(change) else {
-            return state.reply(index);
+            .recovery(requested.leader_recovery_state);
+        let mut state = ReportedState::of(old);
+        let Some(versioned) = self.records.add(change) else {
+            // Nothing changes, so the leader gets the current state.
+            return state.into_result(index);
         };
+
         let mut leader = NO_LEADER_CHANGE;
-        if let Record::PartitionChange(record) = &mut written.record {
+        if let Record::PartitionChange(record) = &mut versioned.record {
             if self.rules.metadata_version.directory_assignment() {
                 prompt_directory_report(old, record);
             }
             state.apply(record);
             leader = record.leader;
         }
-        self.changed.insert((topic.id(), index));
+        self.changed_partitions.insert((topic.id(), index));
+
         if leader != self.sender.0 && leader != NO_LEADER_CHANGE {
             // The change is written, but it completed a reassignment that moved the leadership. The
             // sender must read that from the log first.
-            return rejected(index, ErrorCode::NewLeaderElected);
+            return error_result(index, ErrorCode::NewLeaderElected);
         }
-        state.reply(index)
+        state.into_result(index)
     }
 }
 
-/// Repeats the directories if a replica without one joins the ISR. A broker with several disks
-/// reports the disk of an added replica only after such a record (Kafka's `TopicDelta`).
-/// Without the report, the replica would stay the leader when its disk fails.
+/// Repeats the unchanged directories in the record if a replica without an assigned directory joins
+/// the ISR. A broker with several disks reports the disk of an added replica only after such a
+/// record (Kafka's `TopicDelta`). Without the report, the replica would stay the leader when its
+/// disk fails.
 fn prompt_directory_report(old: Partition<'_>, record: &mut PartitionChangeRecord) {
     let lacks_report =
         |id: &i32| !old.isr().contains(id) && old.directory_of(*id) == Some(DIR_UNASSIGNED);
@@ -239,23 +255,23 @@ fn prompt_directory_report(old: Partition<'_>, record: &mut PartitionChangeRecor
     }
 }
 
-/// The partition after the change, for the reply.
-struct State {
+/// The state of a partition after its change, as the response reports it to the leader.
+struct ReportedState {
     isr: Vec<i32>,
     leader: i32,
     leader_epoch: i32,
     partition_epoch: i32,
-    recovery: i8,
+    leader_recovery_state: i8,
 }
 
-impl State {
+impl ReportedState {
     fn of(old: Partition<'_>) -> Self {
         Self {
             isr: old.isr().to_vec(),
             leader: old.leader(),
             leader_epoch: old.leader_epoch(),
             partition_epoch: old.partition_epoch(),
-            recovery: i8::from(old.recovering()),
+            leader_recovery_state: i8::from(old.recovering()),
         }
     }
 
@@ -268,66 +284,83 @@ impl State {
             self.leader_epoch = self.leader_epoch.saturating_add(1);
         }
         if record.leader_recovery_state >= 0 {
-            self.recovery = record.leader_recovery_state;
+            self.leader_recovery_state = record.leader_recovery_state;
         }
         self.partition_epoch = self.partition_epoch.saturating_add(1);
     }
 
-    fn reply(self, index: i32) -> reply::PartitionData {
+    fn into_result(self, index: i32) -> reply::PartitionData {
         reply::PartitionData::default()
             .with_partition_index(index)
             .with_leader_id(BrokerId(self.leader))
             .with_leader_epoch(self.leader_epoch)
             .with_isr(self.isr.into_iter().map(BrokerId).collect())
-            .with_leader_recovery_state(self.recovery)
+            .with_leader_recovery_state(self.leader_recovery_state)
             .with_partition_epoch(self.partition_epoch)
     }
 }
 
-fn check(
+/// Checks that `sender` leads the partition with its current epochs, and that the ISR is valid.
+fn validate_isr_change(
     view: &View<'_>,
     sender: NodeId,
     old: Partition<'_>,
-    wanted: &PartitionData,
+    requested: &PartitionData,
 ) -> Result<(), ErrorCode> {
-    if wanted.leader_epoch > old.leader_epoch() || wanted.partition_epoch > old.partition_epoch() {
+    if requested.leader_epoch > old.leader_epoch()
+        || requested.partition_epoch > old.partition_epoch()
+    {
         // The broker has newer metadata than this node, so there must be a newer controller.
         return Err(ErrorCode::NotController);
     }
-    if wanted.leader_epoch < old.leader_epoch() {
+    if requested.leader_epoch < old.leader_epoch() {
         return Err(ErrorCode::FencedLeaderEpoch);
     }
     if sender.0 != old.leader() {
         return Err(ErrorCode::InvalidRequest);
     }
-    if wanted.partition_epoch < old.partition_epoch() {
+    if requested.partition_epoch < old.partition_epoch() {
         return Err(ErrorCode::InvalidUpdateVersion);
     }
-    let mut isr: Vec<i32> = wanted
+
+    // The ISR must consist of distinct replicas of the partition, including its leader.
+    let mut isr: Vec<i32> = requested
         .new_isr_with_epochs
         .iter()
-        .map(|it| it.broker_id.0)
+        .map(|member| member.broker_id.0)
         .collect();
-    let len = isr.len();
+    let requested_size = isr.len();
     isr.sort_unstable();
     isr.dedup();
-    let replicas = isr.iter().all(|id| *id >= 0 && old.replicas().contains(id));
-    if isr.is_empty() || isr.len() != len || !replicas || !isr.contains(&old.leader()) {
+    let has_only_replicas = isr.iter().all(|id| *id >= 0 && old.replicas().contains(id));
+    if isr.is_empty()
+        || isr.len() != requested_size
+        || !has_only_replicas
+        || !isr.contains(&old.leader())
+    {
         return Err(ErrorCode::InvalidRequest);
     }
-    match wanted.leader_recovery_state {
+
+    // A leader that recovers from an unclean election is alone in the ISR, and a partition that has
+    // recovered cannot go back (KIP-704).
+    match requested.leader_recovery_state {
         RECOVERED => {}
-        RECOVERING if len > 1 || !old.recovering() => return Err(ErrorCode::InvalidRequest),
+        RECOVERING if requested_size > 1 || !old.recovering() => {
+            return Err(ErrorCode::InvalidRequest);
+        }
         RECOVERING => {}
         _ => return Err(ErrorCode::InvalidRequest),
     }
+
+    // Each member must be unfenced and not shutting down (KIP-841). Its epoch must be current,
+    // because a broker that has restarted may have lost records (KIP-903).
     let is_eligible = |member: &BrokerState| {
         let broker = view.image.broker(NodeId(member.broker_id.0));
-        let is_known = |epoch| member.broker_epoch == -1 || member.broker_epoch == epoch;
-        broker.is_some_and(|broker| broker.is_active() && is_known(broker.epoch.0))
+        let matches_epoch = |epoch| member.broker_epoch == -1 || member.broker_epoch == epoch;
+        broker.is_some_and(|broker| broker.is_active() && matches_epoch(broker.epoch.0))
     };
-    match wanted.new_isr_with_epochs.iter().all(is_eligible) {
-        true => Ok(()),
-        false => Err(ErrorCode::IneligibleReplica),
+    if !requested.new_isr_with_epochs.iter().all(is_eligible) {
+        return Err(ErrorCode::IneligibleReplica);
     }
+    Ok(())
 }

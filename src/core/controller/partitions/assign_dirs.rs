@@ -20,12 +20,13 @@ use crate::image::{Broker, FoundPartition, TopicRef};
 use crate::records::Record;
 use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
 
-/// Writes each new assignment; replicas in an offline directory leave the in-sync set.
+/// Handles AssignReplicasToDirs: writes each new assignment, and removes the replicas in offline
+/// directories from the ISR.
 ///
 /// # Errors
 /// UNSUPPORTED_VERSION below 3.7-IV2; STALE_BROKER_EPOCH; POLICY_VIOLATION if there are too many
-/// assignments. LEADER_NOT_AVAILABLE if all are held: only an error for the whole request makes a
-/// broker back off, instead of logging each partition ten times a second.
+/// assignments. LEADER_NOT_AVAILABLE if the safeguards refuse all of them: only an error for the
+/// whole request makes a broker back off, instead of logging each partition ten times a second.
 pub(in crate::controller) fn decide(
     view: &View<'_>,
     soft: &mut SoftState,
@@ -38,56 +39,73 @@ pub(in crate::controller) fn decide(
             "Directory assignment is not supported yet.",
         ));
     }
+
     let id = NodeId(request.broker_id.0);
     let broker = check_epoch(view, id, BrokerEpoch(request.broker_epoch))?;
-    let topics = || request.directories.iter().flat_map(|it| &it.topics);
-    let count = topics().map(|topic| topic.partitions.len()).sum();
-    bounded_items(count)?;
+    let topics = || {
+        request
+            .directories
+            .iter()
+            .flat_map(|directory| &directory.topics)
+    };
+    let assignment_count = topics().map(|topic| topic.partitions.len()).sum();
+    bounded_items(assignment_count)?;
     check_item_limit(request.directories.len() + topics().count())?;
-    let configs = ElectionConfigs::new(view);
-    let mut foreign = BTreeSet::from_iter(request.directories.iter().map(|named| named.id));
-    foreign.retain(|named| {
+
+    // A second process with the same broker id reports directories that the registered one lacks.
+    let mut foreign_directories =
+        BTreeSet::from_iter(request.directories.iter().map(|directory| directory.id));
+    foreign_directories.retain(|directory| {
         soft.safeguards
-            .is_foreign_directory(view, &soft.brokers, broker, *named)
+            .is_foreign_directory(view, &soft.brokers, broker, *directory)
     });
-    let mut changes = Changes {
+
+    let configs = ElectionConfigs::new(view);
+    let mut changes = DirectoryChanges {
         rules,
         broker,
-        offline: in_offline_directories(&request, broker, &foreign),
-        foreign,
-        hold: ReplacedDiskRule::new(view, &soft.brokers),
+        offline_replicas: in_offline_directories(&request, broker, &foreign_directories),
+        foreign_directories,
+        replaced_disk_rule: ReplacedDiskRule::new(view, &soft.brokers),
         refusals: Vec::new(),
         records: soft.safeguards.draft(view),
     };
+
     let mut directories = Vec::with_capacity(request.directories.len());
     for directory in request.directories {
         let mut topics = Vec::with_capacity(directory.topics.len());
         for requested in directory.topics {
             let topic = view.image.topic_by_id(requested.topic_id);
-            let topic = topic.map(|it| (it, configs.of_topic(it).min_isr));
-            let partitions = requested.partitions.iter().map(|partition| {
+            let topic = topic.map(|topic| (topic, configs.of_topic(topic).min_isr));
+
+            let mut partitions = Vec::with_capacity(requested.partitions.len());
+            for partition in &requested.partitions {
                 let index = PartitionId(partition.partition_index);
-                let code = changes
+                let error = changes
                     .assign(&mut soft.safeguards, topic, index, directory.id)
                     .err();
-                reply::PartitionData::default()
-                    .with_partition_index(index.0)
-                    .with_error_code(code.map_or(0, ErrorCode::code))
-            });
-            let partitions = partitions.collect();
+                partitions.push(
+                    reply::PartitionData::default()
+                        .with_partition_index(index.0)
+                        .with_error_code(error.map_or(0, ErrorCode::code)),
+                );
+            }
+
             let topic = reply::TopicData::default().with_topic_id(requested.topic_id);
             topics.push(topic.with_partitions(partitions));
         }
         let directory = reply::DirectoryData::default().with_id(directory.id);
         directories.push(directory.with_topics(topics));
     }
+
     soft.safeguards
         .on_directory_reports_decided(view, id, &changes.refusals);
-    let are_all_refused = count > 0 && changes.refusals.len() == count;
+    let are_all_refused = assignment_count > 0 && changes.refusals.len() == assignment_count;
     let records = changes.finish(view);
     if are_all_refused && records.is_empty() {
         return Err(ErrorCode::LeaderNotAvailable.into());
     }
+
     let reply = AssignReplicasToDirsResponse::default().with_directories(directories);
     Ok(Decision::loose(
         soft.safeguards.finish(view, records),
@@ -95,40 +113,46 @@ pub(in crate::controller) fn decide(
     ))
 }
 
-/// The partitions that a request names for an offline directory, each with the last directory that
-/// a record gave its replica.
-type Offline = BTreeMap<(Uuid, PartitionId), Option<Uuid>>;
+/// The partitions whose replica a request assigns to an offline directory. The value is the
+/// directory in the last record written for that replica, if there is such a record.
+type OfflineReplicas = BTreeMap<(Uuid, PartitionId), Option<Uuid>>;
 
 fn in_offline_directories(
     request: &AssignReplicasToDirsRequest,
     broker: &Broker,
-    foreign: &BTreeSet<Uuid>,
-) -> Offline {
-    let directories = request.directories.iter();
-    let offline = directories
-        .filter(|named| !broker.has_online_dir(named.id) && !foreign.contains(&named.id));
-    let topics = offline.flat_map(|it| &it.topics);
+    foreign_directories: &BTreeSet<Uuid>,
+) -> OfflineReplicas {
+    let offline_directories = request.directories.iter().filter(|directory| {
+        !broker.has_online_dir(directory.id) && !foreign_directories.contains(&directory.id)
+    });
+    let topics = offline_directories.flat_map(|directory| &directory.topics);
     let partitions = topics.flat_map(|topic| {
-        let partitions = topic.partitions.iter();
-        partitions.map(|it| ((topic.topic_id, PartitionId(it.partition_index)), None))
+        let indexes = topic
+            .partitions
+            .iter()
+            .map(|partition| PartitionId(partition.partition_index));
+        indexes.map(|index| ((topic.topic_id, index), None))
     });
     partitions.collect()
 }
 
-/// The records of one request. All start from the state before the request. So for a partition in
-/// an offline directory, only the last record may change anything but directories.
-struct Changes<'a> {
+/// Collects the records of one AssignReplicasToDirs request. Each is computed from the state before
+/// the request. So for a partition in an offline directory, only the last record may change
+/// anything but directories.
+struct DirectoryChanges<'a> {
     rules: Rules<'a>,
     broker: &'a Broker,
-    offline: Offline,
-    /// The directories of a second process.
-    foreign: BTreeSet<Uuid>,
-    hold: ReplacedDiskRule<'a>,
+    offline_replicas: OfflineReplicas,
+    /// The directories in the request that belong to a second process with this broker's id.
+    foreign_directories: BTreeSet<Uuid>,
+    replaced_disk_rule: ReplacedDiskRule<'a>,
     refusals: Vec<DirectoryRefusal>,
     records: DecisionDraft<'a>,
 }
 
-impl<'a> Changes<'a> {
+impl<'a> DirectoryChanges<'a> {
+    /// Assigns the broker's replica of one partition to `directory`. `topic` comes with its min
+    /// ISR, and is `None` if the topic id is unknown.
     fn assign(
         &mut self,
         safeguards: &mut Safeguards,
@@ -143,63 +167,65 @@ impl<'a> Changes<'a> {
         if !old.replicas().contains(&self.broker.id.0) {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        if self.foreign.contains(&directory) {
+
+        if self.foreign_directories.contains(&directory) {
             if old.directory_of(self.broker.id.0) == Some(directory) {
                 return Ok(());
             }
             self.refusals.push(DirectoryRefusal::Foreign);
             return Err(ErrorCode::LeaderNotAvailable);
         }
-        if let Some(why) = safeguards.decide_directory_report(
-            &self.hold,
-            FoundPartition {
-                topic,
-                index: id,
-                state: old,
-            },
+
+        let partition = FoundPartition {
+            topic,
+            index: id,
+            state: old,
+        };
+        let refusal = safeguards.decide_directory_report(
+            &self.replaced_disk_rule,
+            partition,
             self.broker,
             directory,
-        ) {
-            self.refusals.push(why);
+        );
+        if let Some(refusal) = refusal {
+            self.refusals.push(refusal);
             return Err(ErrorCode::LeaderNotAvailable);
         }
-        let change = Change::new(
-            self.rules,
-            FoundPartition {
-                topic,
-                index: id,
-                state: old,
-            },
-            min_isr,
-        );
-        let change = change.directory(self.broker.id.0, directory);
-        if let Some(written) = self.offline.get_mut(&(topic.id(), id)) {
-            let record = change.assignment_record();
-            self.records
-                .extend(record.inspect(|_| *written = Some(directory)));
+
+        let change =
+            Change::new(self.rules, partition, min_isr).directory(self.broker.id.0, directory);
+        if let Some(recorded_directory) = self.offline_replicas.get_mut(&(topic.id(), id)) {
+            // This record changes only the directory. `finish` changes the leader and the ISR.
+            if let Some(record) = change.assignment_record() {
+                *recorded_directory = Some(directory);
+                self.records.push(record);
+            }
         } else {
             self.records.add(change);
         }
         Ok(())
     }
 
-    /// Removes the replicas in offline directories from the in-sync sets, and returns all records.
+    /// Removes the replicas in offline directories from the ISRs, and returns all records.
     fn finish(mut self, view: &View<'a>) -> DecisionDraft<'a> {
-        let offline = self.offline.keys().filter_map(|&(topic, index)| {
-            let found = view.image.partition(topic, index);
-            found.filter(|found| found.state.replicas().contains(&self.broker.id.0))
+        let offline_replicas = self.offline_replicas.keys().filter_map(|&(topic, index)| {
+            let partition = view.image.partition(topic, index);
+            partition.filter(|partition| partition.state.replicas().contains(&self.broker.id.0))
         });
-        let first = self.records.len();
+        let first_isr_change = self.records.len();
         leaders::update(
             view,
             Cause::Leaves(self.broker.id),
-            offline,
+            offline_replicas,
             &mut self.records,
         );
-        for record in &mut self.records[first..] {
+
+        // These records were computed from the state before the request, so they must not undo the
+        // new directories.
+        for record in &mut self.records[first_isr_change..] {
             if let Record::PartitionChange(change) = &mut record.record
                 && let key = (change.topic_id, PartitionId(change.partition_id))
-                && let Some(&Some(directory)) = self.offline.get(&key)
+                && let Some(&Some(directory)) = self.offline_replicas.get(&key)
             {
                 keep_directory(change, self.broker.id.0, directory);
             }

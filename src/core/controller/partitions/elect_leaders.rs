@@ -17,10 +17,11 @@ use crate::image::{FoundPartition, Partition, ScanPosition, TopicRef};
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, ErrorCode, PartitionId};
 
-/// Clients and forwarding brokers give up a request after 30 s, whatever its timeout.
+/// The longest time that a request waits for log comparisons. Clients and forwarding brokers give
+/// up a request after 30 s, whatever its timeout.
 const WAIT_MS_MAX: u64 = 15_000;
-/// The result of a partition while it waits for a comparison.
-const WAITS: ErrorCode = ErrorCode::RequestTimedOut;
+/// The provisional result of a partition whose election waits for a log comparison.
+const WAITING_FOR_COMPARISON: ErrorCode = ErrorCode::RequestTimedOut;
 
 /// Handles ElectLeaders v0 to v2. Version 0 has no election type, which is then 0 (preferred).
 ///
@@ -35,8 +36,13 @@ pub(in crate::controller) fn decide(
     if request.topic_partitions.as_ref().is_some_and(Vec::is_empty) {
         return Ok(Decision::only(reply(Vec::new())));
     }
-    let named = request.topic_partitions.iter().flatten();
-    check_item_limit(named.map(|topic| 1 + topic.partitions.len()).sum())?;
+
+    let requested_topics = request.topic_partitions.iter().flatten();
+    check_item_limit(
+        requested_topics
+            .map(|topic| 1 + topic.partitions.len())
+            .sum(),
+    )?;
     let kind = match request.election_type {
         0 => ElectionType::Preferred,
         1 => ElectionType::Unclean,
@@ -47,6 +53,7 @@ pub(in crate::controller) fn decide(
             ));
         }
     };
+
     // The other half of the timeout is for the queue, the commit and the way back.
     let wait_ms = u64::try_from(request.timeout_ms / 2).unwrap_or(0);
     let mut results = Results {
@@ -54,34 +61,38 @@ pub(in crate::controller) fn decide(
         waiting: Vec::new(),
         deadline: view.now.instant.plus_ms(wait_ms.min(WAIT_MS_MAX)),
     };
+
     let Some(topics) = request.topic_partitions else {
         return step(view, soft, Electing::new(view, kind, results));
     };
+
     let elections = Elections::new(view, kind);
     let mut records = soft.safeguards.draft(view);
     for requested in topics {
         let topic = find_topic(view, &requested.topic);
         let mut partitions = Vec::with_capacity(requested.partitions.len());
         for index in requested.partitions {
-            partitions.push(match find(&topic, index) {
+            partitions.push(match find_partition(&topic, index) {
                 Ok(partition) if kind.is_needed(partition.state) => {
                     results.elect(&elections, partition, &mut records)
                 }
-                Ok(_) => result(
+                Ok(_) => partition_result(
                     index,
                     ErrorCode::ElectionNotNeeded,
                     Some("Leader election not needed for topic partition.".into()),
                 ),
-                Err(message) => result(index, ErrorCode::UnknownTopicOrPartition, Some(message)),
+                Err(message) => {
+                    partition_result(index, ErrorCode::UnknownTopicOrPartition, Some(message))
+                }
             });
             bounded_items(records.len() + results.waiting.len())?;
         }
-        let result = ReplicaElectionResult::default().with_topic(requested.topic);
-        results
-            .topics
-            .push(result.with_partition_result(partitions));
+        let topic_result = ReplicaElectionResult::default()
+            .with_topic(requested.topic)
+            .with_partition_result(partitions);
+        results.topics.push(topic_result);
     }
-    Ok(results.decision(soft.safeguards.finish(view, records)))
+    Ok(results.into_decision(soft.safeguards.finish(view, records)))
 }
 
 fn reply(results: Vec<ReplicaElectionResult>) -> Reply {
@@ -93,8 +104,8 @@ fn find_topic<'a>(view: &View<'a>, name: &str) -> Result<TopicRef<'a>, StrBytes>
     topic.ok_or_else(|| text(&format!("No such topic as {}", topic_names::shown(name))))
 }
 
-/// The requested partition, or the error message for it.
-fn find<'a>(
+/// Looks up the requested partition. The error is the message for the client.
+fn find_partition<'a>(
     topic: &Result<TopicRef<'a>, StrBytes>,
     index: i32,
 ) -> Result<FoundPartition<'a>, StrBytes> {
@@ -114,36 +125,42 @@ fn find<'a>(
 }
 
 impl Results {
+    /// Tries to elect a leader for one partition, and returns the partition's result. An unclean
+    /// election that must wait for a log comparison is added to `waiting`.
     fn elect<'a>(
         &mut self,
         elections: &Elections<'a>,
         partition: FoundPartition<'a>,
         records: &mut DecisionDraft<'_>,
     ) -> PartitionResult {
-        let (id, mut changed) = (partition.index, records.compute(elections.elect(partition)));
+        let id = partition.index;
+        let mut changed = records.compute(elections.elect(partition));
         let result = match &mut changed.deferred {
             Some(deferred) if elections.kind == ElectionType::Unclean => {
                 deferred.requested_by = Some(self.deadline);
                 self.waiting.push(deferred.key);
-                result(id.0, WAITS, None)
+                partition_result(id.0, WAITING_FOR_COMPARISON, None)
             }
-            _ if changed.record.is_some() => result(id.0, ErrorCode::None, None),
+            _ if changed.record.is_some() => partition_result(id.0, ErrorCode::None, None),
             _ => not_available(elections.kind, id),
         };
+
         records.keep(changed);
         result
     }
 
-    /// After all elections were tried.
-    fn decision(self, records: Vec<VersionedRecord>) -> Decision {
-        match self.waiting.is_empty() {
-            true => Decision::loose(records, reply(self.topics)),
-            false => Decision::unfinished(records, reply(Vec::new()), self),
+    /// The decision after all elections were tried. It is unfinished while some of them wait for a
+    /// log comparison.
+    fn into_decision(self, records: Vec<VersionedRecord>) -> Decision {
+        if self.waiting.is_empty() {
+            Decision::loose(records, reply(self.topics))
+        } else {
+            Decision::unfinished(records, reply(Vec::new()), self)
         }
     }
 }
 
-/// Writes the elections whose comparison is over. The response follows the last one.
+/// Writes the requested elections whose log comparison is over. The response follows the last one.
 pub(in crate::controller) fn compare(
     view: &View<'_>,
     soft: &mut SoftState,
@@ -155,18 +172,27 @@ pub(in crate::controller) fn compare(
     if !records.is_empty() || !results.waiting.is_empty() {
         return Decision::unfinished(records, reply(Vec::new()), results);
     }
-    for listed in &mut results.topics {
-        let compared = listed.partition_result.iter_mut();
-        for it in compared.filter(|it| it.error_code == WAITS.code()) {
-            let index = it.partition_id;
-            *it = match find(&find_topic(view, &listed.topic), index) {
-                Ok(found) if found.state.leader() >= 0 => result(index, ErrorCode::None, None),
-                Ok(found) => not_available(ElectionType::Unclean, found.index),
-                Err(message) => result(index, ErrorCode::UnknownTopicOrPartition, Some(message)),
+
+    // The elections of earlier steps are in the image, so it shows which of them succeeded.
+    for topic_result in &mut results.topics {
+        let waited = topic_result
+            .partition_result
+            .iter_mut()
+            .filter(|result| result.error_code == WAITING_FOR_COMPARISON.code());
+        for result in waited {
+            let index = result.partition_id;
+            *result = match find_partition(&find_topic(view, &topic_result.topic), index) {
+                Ok(partition) if partition.state.leader() >= 0 => {
+                    partition_result(index, ErrorCode::None, None)
+                }
+                Ok(partition) => not_available(ElectionType::Unclean, partition.index),
+                Err(message) => {
+                    partition_result(index, ErrorCode::UnknownTopicOrPartition, Some(message))
+                }
             };
         }
     }
-    results.decision(records)
+    results.into_decision(records)
 }
 
 fn not_available(kind: ElectionType, id: PartitionId) -> PartitionResult {
@@ -180,10 +206,10 @@ fn not_available(kind: ElectionType, id: PartitionId) -> PartitionResult {
             "Eligible topic partition leaders are not available.",
         ),
     };
-    result(id.0, code, Some(message.into()))
+    partition_result(id.0, code, Some(message.into()))
 }
 
-fn result(index: i32, code: ErrorCode, message: Option<StrBytes>) -> PartitionResult {
+fn partition_result(index: i32, code: ErrorCode, message: Option<StrBytes>) -> PartitionResult {
     PartitionResult::default()
         .with_partition_id(index)
         .with_error_code(code.code())
@@ -202,6 +228,7 @@ impl Electing {
         }
     }
 
+    /// Lists `topic` in the response, and adds the result of one of its partitions if there is one.
     fn add_result(&mut self, topic: TopicRef<'_>, result: Option<PartitionResult>) {
         if self.last_topic != Some(topic.id()) {
             self.last_topic = Some(topic.id());
@@ -209,18 +236,19 @@ impl Electing {
             let topic = ReplicaElectionResult::default().with_topic(name);
             self.results.topics.push(topic);
         }
+
         if let Some(topic) = self.results.topics.last_mut() {
             topic.partition_result.extend(result);
         }
     }
 }
 
-/// Limit of partitions checked in one step.
+/// The maximum number of partitions that one step checks.
 const CHECKS_MAX: usize = 50_000;
-/// Limit of elections in one step, with or without a change.
+/// The maximum number of elections that one step attempts, whether or not they change the leader.
 pub(in crate::controller) const TRIES_MAX: usize = 2_000;
 
-/// Runs one step of an election of all partitions.
+/// Runs one step of an ElectLeaders request for all partitions.
 ///
 /// # Errors
 /// POLICY_VIOLATION if too many leaders would change.
@@ -229,41 +257,51 @@ pub(in crate::controller) fn step(
     soft: &mut SoftState,
     mut electing: Electing,
 ) -> Result<Decision, ApiError> {
-    let (kind, from) = (electing.kind, electing.position);
+    let kind = electing.kind;
+    let from = electing.position;
     let is_counting = electing.count.is_some();
-    let (elections, mut tries) = (Elections::new(view, kind), 0);
-    // The count includes the elections that would wait.
+    let elections = Elections::new(view, kind);
+
+    // The counting pass uses a draft that defers nothing, so it also counts the elections that
+    // would wait for a log comparison.
     let mut records = if is_counting {
         DecisionDraft::default()
     } else {
         soft.safeguards.draft(view)
     };
-    let is_wanted = |it: Partition<'_>| !is_counting || kind.is_needed(it);
-    let next = view.image.walk(from, CHECKS_MAX, is_wanted, |partition| {
-        let (topic, id, old) = (partition.topic, partition.index, partition.state);
-        let result = kind.is_needed(old).then(|| {
-            if elections.is_futile(old) {
-                return not_available(kind, id);
-            }
-            tries += 1;
-            electing.results.elect(&elections, partition, &mut records)
-        });
+
+    // The response lists every topic, so only the counting pass can skip partitions.
+    let is_visited = |partition: Partition<'_>| !is_counting || kind.is_needed(partition);
+    let mut attempts = 0;
+    let next = view.image.walk(from, CHECKS_MAX, is_visited, |partition| {
+        let result = if !kind.is_needed(partition.state) {
+            None
+        } else if elections.is_futile(partition.state) {
+            Some(not_available(kind, partition.index))
+        } else {
+            attempts += 1;
+            Some(electing.results.elect(&elections, partition, &mut records))
+        };
         if !is_counting {
-            electing.add_result(topic, result);
+            electing.add_result(partition.topic, result);
         }
-        records.len() < view.settings.slice && tries < TRIES_MAX
+        records.len() < view.settings.slice && attempts < TRIES_MAX
     });
     let mut records = soft.safeguards.finish(view, records);
+
     if let Some(count) = electing.count {
         let count = count + records.len();
         if count > RECORDS_PER_OPERATION_MAX {
             return Err(too_large());
         }
+
+        // The counting pass writes nothing. After it, the scan starts again from the beginning.
         records.clear();
         electing.count = next.map(|_| count);
     } else if next.is_none() {
-        return Ok(electing.results.decision(records));
+        return Ok(electing.results.into_decision(records));
     }
+
     electing.position = next.unwrap_or_default();
     Ok(Decision::unfinished(records, reply(Vec::new()), electing))
 }

@@ -1,11 +1,12 @@
 //! Kafka's election of a partition's leader. `safeguards` has each departure from it.
 
+/// The config that allows a replica outside of the ISR and the ELR to become leader.
 pub const UNCLEAN: &str = "unclean.leader.election.enable";
 
 /// Which replicas an election may choose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Election {
-    /// The first replica if possible, otherwise as `Online`.
+    /// The preferred replica if it can lead, otherwise the same choice as `Online`.
     Preferred,
     /// The current leader if it is valid, otherwise a replica that has all committed records.
     Online,
@@ -13,37 +14,38 @@ pub enum Election {
     Unclean,
 }
 
-/// Why Java's controller elects a replica.
+/// The reason for which the Java controller elects a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::controller) enum Claim {
-    /// The replica is in sync or eligible.
+    /// The replica is in the ISR or, if the ISR is empty, in the ELR.
     Member,
-    /// No replica is, and this one has led last.
+    /// The ISR and the ELR are empty, and the replica is the last known leader.
     LastLeader,
-    /// Unclean elections are allowed, and this is the first replica that runs.
+    /// Unclean elections are allowed, and this is the first replica that can lead.
     First,
 }
 
-/// The replica that Java's controller elects.
+/// The replica that the Java controller elects, with the reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::controller) struct Choice {
     pub broker: i32,
     pub claim: Claim,
 }
 
-/// A partition in the middle of a change.
+/// The replica lists that a change proposes for a partition, from which its leader is elected.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::controller) struct Proposed<'a> {
-    /// Before the change.
+    /// The leader before the change.
     pub leader: i32,
     pub replicas: &'a [i32],
     pub isr: &'a [i32],
     pub elr: &'a [i32],
-    /// Empty without eligible leader replicas (KIP-966).
+    /// The last known ELR. It is empty if eligible leader replicas (KIP-966) are disabled.
     pub last_known_elr: &'a [i32],
 }
 
-/// The leader after the change. Kafka's `order` is that of the replicas.
+/// Elects the leader as Kafka does, trying the replicas in `order`. Kafka's own order is that of
+/// the replica assignment.
 pub(in crate::controller) fn kafka_choice(
     partition: &Proposed<'_>,
     order: &[i32],
@@ -56,23 +58,32 @@ pub(in crate::controller) fn kafka_choice(
         partition.isr
     };
     let is_valid = |id: &&i32| members.contains(id) && may_lead(**id);
-    let chosen = |claim, broker| Some(Choice { broker, claim });
-    let preferred = order.first().filter(|_| kind == Election::Preferred);
-    if let Some(member) = preferred
+    let choose = |claim, broker| Some(Choice { broker, claim });
+
+    // The current leader stays if it can, unless the election asks for the preferred replica.
+    let preferred = if kind == Election::Preferred {
+        order.first()
+    } else {
+        None
+    };
+    let mut candidates = preferred
         .into_iter()
         .chain([&partition.leader])
-        .chain(order)
-        .find(is_valid)
-    {
-        return chosen(Claim::Member, *member);
+        .chain(order);
+    if let Some(member) = candidates.find(is_valid) {
+        return choose(Claim::Member, *member);
     }
-    if let ([], [last]) = (members, partition.last_known_elr)
-        && may_lead(*last)
+
+    // With an empty ISR and ELR, Kafka falls back to the last known leader (KIP-966).
+    if let ([], [last_leader]) = (members, partition.last_known_elr)
+        && may_lead(*last_leader)
     {
-        return chosen(Claim::LastLeader, *last);
+        return choose(Claim::LastLeader, *last_leader);
     }
-    let first = order
-        .iter()
-        .find(|id| kind == Election::Unclean && may_lead(**id));
-    chosen(Claim::First, *first?)
+
+    if kind != Election::Unclean {
+        return None;
+    }
+    let first_available = order.iter().find(|id| may_lead(**id))?;
+    choose(Claim::First, *first_available)
 }

@@ -1,5 +1,6 @@
-//! Periodic leader elections: leadership returns to the first replicas, and partitions without a
-//! leader get one that may lack records if their topic allows it.
+//! Periodic leader elections. Preferred elections return leadership to the preferred replicas.
+//! Unclean elections give a leaderless partition a leader that may lack records, if its topic
+//! allows it.
 //!
 //! Each election is a round over all partitions. A step checks and changes a limited number of
 //! them, and the next one follows a moment later, so that requests are handled in between. The
@@ -12,27 +13,27 @@ use crate::controller::{Settings, View};
 use crate::image::{Partition, ScanPosition};
 use crate::types::{Instant, counted};
 
-/// Limit of changes in one step, as in Java.
+/// The maximum number of leader changes in one step, the same as in the Java controller.
 const CHANGES_MAX: usize = 1_000;
-/// Limit of elections in one step, with or without a change.
+/// The maximum number of elections that one step attempts, whether or not they change the leader.
 const TRIES_MAX: usize = 5_000;
-/// Limit of partitions checked in one step.
+/// The maximum number of partitions that one step checks.
 const CHECKS_MAX: usize = 100_000;
-/// Time between two steps of a round, as in Java.
-const PAUSE_MS: u64 = 10;
+/// The interval between two steps of a round, the same as in the Java controller.
+const STEP_INTERVAL_MS: u64 = 10;
 
-/// The state of one type of periodic elections.
+/// The schedule and progress of the periodic elections of one type, preferred or unclean.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::controller) struct Round {
     kind: ElectionType,
     due: Instant,
     position: ScanPosition,
-    /// The changes of this round so far.
-    changes: usize,
+    /// The number of leader changes in the current round so far.
+    change_count: usize,
 }
 
 impl Round {
-    /// The first round starts one interval after the controller became active.
+    /// Schedules the first round one interval after the controller became active.
     pub(in crate::controller) fn new(
         kind: ElectionType,
         settings: &Settings,
@@ -40,25 +41,26 @@ impl Round {
     ) -> Self {
         Self {
             kind,
-            due: next_round(kind, settings, now),
+            due: next_round_due(kind, settings, now),
             position: ScanPosition::default(),
-            changes: 0,
+            change_count: 0,
         }
     }
 
-    /// Starts a round now, unless this type is turned off.
+    /// Starts a new round at once, unless elections of this type are disabled.
     pub(in crate::controller) fn start(&mut self, now: Instant) {
         if self.due != Instant::NEVER {
-            (self.due, self.position) = (now, ScanPosition::default());
+            self.due = now;
+            self.position = ScanPosition::default();
         }
     }
 
-    /// When the next step is due.
+    /// When the next step of these elections is due.
     pub(in crate::controller) const fn due(&self) -> Instant {
         self.due
     }
 
-    /// Runs the next step.
+    /// Elects leaders for the next partitions of the round, and schedules the next step or round.
     pub(in crate::controller) fn step(
         &mut self,
         view: &View<'_>,
@@ -72,11 +74,19 @@ impl Round {
         {
             safeguards.on_preferred_round_start(view);
         }
-        let limit = view.settings.elections_per_run.filter(|_| is_preferred);
-        let left = limit.map_or(usize::MAX, |it| it.saturating_sub(self.changes));
-        let next = self.elect(view, safeguards, left.min(CHANGES_MAX), records);
-        let next = next.filter(|_| records.len() < left);
-        self.changes = next.map_or(0, |_| self.changes + records.len());
+
+        // `leader.imbalance.election.max.per.run` limits only preferred elections. A round ends
+        // early when it reaches that limit.
+        let allowed_changes = match view.settings.elections_per_run {
+            Some(limit) if is_preferred => limit.saturating_sub(self.change_count),
+            _ => usize::MAX,
+        };
+        let mut next = self.elect(view, safeguards, allowed_changes.min(CHANGES_MAX), records);
+        if records.len() >= allowed_changes {
+            next = None;
+        }
+
+        self.change_count = next.map_or(0, |_| self.change_count + records.len());
         if !records.is_empty() {
             tracing::info!(
                 "Elected {} ({:?})",
@@ -84,51 +94,60 @@ impl Round {
                 self.kind
             );
         }
+
         let now = view.now.instant;
         self.due = match next {
-            Some(_) => now.plus_ms(PAUSE_MS),
-            None => next_round(self.kind, view.settings, now),
+            Some(_) => now.plus_ms(STEP_INTERVAL_MS),
+            None => next_round_due(self.kind, view.settings, now),
         };
         self.position = next.unwrap_or_default();
     }
 
-    /// Returns the position of the next step, `None` at the end of the round.
+    /// Elects up to `changes_max` leaders. Returns the position at which the next step continues,
+    /// or `None` at the end of the round.
     fn elect(
         &self,
         view: &View<'_>,
         safeguards: &Safeguards,
-        max: usize,
+        changes_max: usize,
         records: &mut DecisionDraft<'_>,
     ) -> Option<ScanPosition> {
         if self.kind.needed_count(view.image) == 0 {
             return None;
         }
+
         let elections = Elections::new(view, self.kind);
-        let mut tries = 0;
         let rules = Rules::new(SafeguardPolicy::of(view));
-        let must_wait = |it: Partition<'_>| {
-            let first = || rules.first_of(it.replicas(), |_| true);
-            it.leader() >= 0 && first().is_some_and(|id| safeguards.is_catching_up(view, id))
+        // With `wait-for-sync`, a broker gets no leadership back while it catches up (KIP-1358).
+        let must_wait = |partition: Partition<'_>| {
+            let preferred = || rules.first_of(partition.replicas(), |_| true);
+            partition.leader() >= 0
+                && preferred().is_some_and(|id| safeguards.is_catching_up(view, id))
         };
-        let is_candidate =
-            |it| self.kind.is_needed(it) && !elections.is_futile(it) && !must_wait(it);
+        let is_candidate = |partition| {
+            self.kind.is_needed(partition)
+                && !elections.is_futile(partition)
+                && !must_wait(partition)
+        };
+
+        let mut attempts = 0;
         let image = view.image;
         image.walk(self.position, CHECKS_MAX, is_candidate, |partition| {
-            tries += 1;
+            attempts += 1;
             if self.kind == ElectionType::Preferred || elections.allows_unclean(partition.topic) {
                 records.add(elections.elect(partition));
             }
-            records.len() < max && tries < TRIES_MAX
+            records.len() < changes_max && attempts < TRIES_MAX
         })
     }
 }
 
-fn next_round(kind: ElectionType, settings: &Settings, now: Instant) -> Instant {
+fn next_round_due(kind: ElectionType, settings: &Settings, now: Instant) -> Instant {
     let interval_ms = match kind {
         ElectionType::Preferred => settings.rebalance_interval_ms,
         ElectionType::Unclean => Some(settings.unclean_election_interval_ms),
     };
-    interval_ms.map_or(Instant::NEVER, |ms| now.plus_ms(ms))
+    interval_ms.map_or(Instant::NEVER, |interval_ms| now.plus_ms(interval_ms))
 }
 
 #[cfg(test)]
@@ -213,8 +232,8 @@ mod tests {
         let sizes: Vec<_> = steps.iter().map(|(at, it)| (*at, it.len())).collect();
         let expected = [
             (INTERVAL_MS, CHANGES_MAX),
-            (INTERVAL_MS + PAUSE_MS, CHANGES_MAX),
-            (INTERVAL_MS + 2 * PAUSE_MS, 3),
+            (INTERVAL_MS + STEP_INTERVAL_MS, CHANGES_MAX),
+            (INTERVAL_MS + 2 * STEP_INTERVAL_MS, 3),
         ];
         assert_eq!(sizes, expected);
         assert_eq!(world.image.not_led_by_preferred_count(), 0);
@@ -228,7 +247,10 @@ mod tests {
             world.change(id, |it| it.fenced = 1);
         }
         world.now_ms = INTERVAL_MS;
-        for expected in [INTERVAL_MS + PAUSE_MS, 2 * INTERVAL_MS + PAUSE_MS] {
+        for expected in [
+            INTERVAL_MS + STEP_INTERVAL_MS,
+            2 * INTERVAL_MS + STEP_INTERVAL_MS,
+        ] {
             let mut records = DecisionDraft::default();
             world.rule(|view, soft| soft.unclean.step(view, &mut soft.safeguards, &mut records));
             assert!(records.is_empty());

@@ -1,5 +1,5 @@
-//! Leaders and in-sync replicas of many partitions at once, when a broker is added or removed or
-//! loses a directory.
+//! Updates the leaders and ISRs of many partitions at once, when a broker is fenced, unfenced,
+//! registered or unregistered, or loses a directory.
 
 use super::election::{Election, UNCLEAN};
 use super::partition_change::{Change, NO_LEADER};
@@ -13,16 +13,16 @@ use crate::image::{FoundPartition, Image, Partition, ScanPosition, TopicRef};
 use crate::records::{BrokerRegistrationChangeRecord, Record, VersionedRecord};
 use crate::types::{BrokerEpoch, NodeId, PartitionId, Uuid};
 
-/// Why partitions are updated.
+/// The change of a broker because of which the leaders and ISRs of partitions are updated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::controller) enum Cause {
-    /// The broker leaves the in-sync sets.
+    /// The broker leaves the ISRs.
     Leaves(NodeId),
-    /// The broker may lead from now on, although the image still shows it as fenced.
+    /// The broker is being unfenced: it may lead, although the image still shows it as fenced.
     Comes(NodeId),
-    /// A broker may lead, and the image already shows it.
+    /// A broker has become able to lead, and the image already shows that.
     Came,
-    /// The broker may have lost records: it leaves and is not eligible either (KIP-966).
+    /// The broker may have lost records: it leaves the ISRs and the ELRs (KIP-966).
     LostRecords(NodeId),
 }
 
@@ -33,42 +33,45 @@ pub(in crate::controller) fn update<'a>(
     partitions: impl Iterator<Item = FoundPartition<'a>>,
     records: &mut DecisionDraft<'_>,
 ) {
-    let mut updates = Updates::new(view, cause);
-    partitions.for_each(|partition| updates.change(partition, records));
+    let mut updater = PartitionUpdater::new(view, cause);
+    for partition in partitions {
+        updater.update(partition, records);
+    }
 }
 
-/// Appends changes of `partitions` until there are [`Settings::slice`] records or `max` partitions
-/// were checked. Returns the position to continue from, `None` after the last partition.
+/// Appends changes of `partitions` until there are [`Settings::slice`] records or `checks_max`
+/// partitions were checked. Returns the position to continue from, `None` after the last partition.
 pub(in crate::controller) fn update_slice<'a>(
     view: &View<'a>,
     cause: Cause,
     partitions: impl Iterator<Item = (ScanPosition, FoundPartition<'a>)>,
-    max: usize,
+    checks_max: usize,
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
-    let mut updates = Updates::new(view, cause);
-    for (count, (position, partition)) in partitions.enumerate() {
-        if records.len() >= view.settings.slice || count >= max.max(view.settings.slice) {
+    let mut updater = PartitionUpdater::new(view, cause);
+    for (checked, (position, partition)) in partitions.enumerate() {
+        if records.len() >= view.settings.slice || checked >= checks_max.max(view.settings.slice) {
             return Some(position);
         }
-        updates.change(partition, records);
+        updater.update(partition, records);
     }
     None
 }
 
-/// Limit of partitions checked in one step when many of them may not need a change.
+/// The maximum number of partitions that one step checks, if many of them may need no change.
 pub(in crate::controller) const CHECKS_MAX: usize = 4 * SLICE;
 
-/// Computes the changes of many partitions for one cause.
-struct Updates<'a> {
+/// Computes the leader and ISR changes of many partitions for one [`Cause`].
+struct PartitionUpdater<'a> {
     rules: Rules<'a>,
     configs: ElectionConfigs<'a>,
     cause: Cause,
-    /// The configuration of the last topic: its other partitions follow.
+    /// The cached config of the last topic, because the partitions of a topic come one after
+    /// another.
     last_topic: Option<(Uuid, ElectionConfig)>,
 }
 
-impl<'a> Updates<'a> {
+impl<'a> PartitionUpdater<'a> {
     fn new(view: &View<'a>, cause: Cause) -> Self {
         Self {
             rules: Rules::new(SafeguardPolicy::of(view)),
@@ -78,20 +81,20 @@ impl<'a> Updates<'a> {
         }
     }
 
-    /// Adds the change that the partition needs.
-    fn change(&mut self, partition: FoundPartition<'a>, records: &mut DecisionDraft<'_>) {
-        let (topic, old) = (partition.topic, partition.state);
+    /// Adds the record that the partition needs, if it needs one.
+    fn update(&mut self, partition: FoundPartition<'a>, records: &mut DecisionDraft<'_>) {
+        let topic = partition.topic;
         let config = match self.last_topic {
             Some((id, config)) if id == topic.id() => config,
             _ => self.configs.of_topic(topic),
         };
         self.last_topic = Some((topic.id(), config));
-        if !self.is_unchanged(old, config.election) {
-            self.compute(partition, config, records);
+        if !self.is_unchanged(partition.state, config.election) {
+            self.add_change(partition, config, records);
         }
     }
 
-    fn compute(
+    fn add_change(
         &self,
         partition: FoundPartition<'a>,
         config: ElectionConfig,
@@ -100,6 +103,7 @@ impl<'a> Updates<'a> {
         let old = partition.state;
         let may_lead = |broker: i32| self.may_lead(old, broker);
         let isr = old.isr().iter().filter(|&&id| !self.is_leaving(id));
+
         let mut change = Change::new(self.rules, partition, config.min_isr)
             .may_lead(&may_lead)
             .election(config.election)
@@ -123,8 +127,8 @@ impl<'a> Updates<'a> {
             && self.rules.image.has_online_replica(partition, broker)
     }
 
-    /// A cheap check for the most frequent partitions without a change: without eligible leader
-    /// replicas, the last in-sync replica stays in sync while its broker is offline.
+    /// Cheaply detects the most frequent case of a partition that needs no change: without eligible
+    /// leader replicas, the last in-sync replica stays in the ISR while its broker is offline.
     fn is_unchanged(&self, old: Partition<'_>, election: Election) -> bool {
         old.leader() == NO_LEADER
             && !self.rules.elr_enabled
@@ -145,7 +149,7 @@ pub(in crate::controller) enum ElectionType {
 }
 
 impl ElectionType {
-    /// Whether the partition needs such an election.
+    /// Whether the partition needs an election of this type.
     pub(super) fn is_needed(self, partition: Partition<'_>) -> bool {
         match self {
             Self::Preferred => !partition.led_by_preferred(),
@@ -153,7 +157,7 @@ impl ElectionType {
         }
     }
 
-    /// How many partitions need such an election.
+    /// How many partitions need an election of this type.
     pub(super) fn needed_count(self, image: &Image) -> usize {
         match self {
             Self::Preferred => image.not_led_by_preferred_count(),
@@ -162,7 +166,7 @@ impl ElectionType {
     }
 }
 
-/// Elects leaders of single partitions.
+/// Runs preferred or unclean elections for single partitions.
 pub(in crate::controller) struct Elections<'a> {
     pub(super) rules: Rules<'a>,
     configs: ElectionConfigs<'a>,
@@ -183,7 +187,7 @@ impl<'a> Elections<'a> {
         self.configs.allows_unclean(topic)
     }
 
-    /// The change by which the partition gets a leader, if that is possible.
+    /// The change that elects a leader for the partition. It writes no record if nothing changes.
     pub(in crate::controller) fn elect(&self, partition: FoundPartition<'a>) -> Change<'a> {
         let topic = partition.topic;
         let election = match self.kind {
@@ -193,17 +197,18 @@ impl<'a> Elections<'a> {
         Change::new(self.rules, partition, self.configs.of_topic(topic).min_isr).election(election)
     }
 
-    /// A cheap check for preferred elections without a change: the first replica cannot lead, the
-    /// leader can, and the partition has no other pending change. While a broker is offline, this
-    /// holds for all partitions that it led.
+    /// Cheaply detects a preferred election that would change nothing: the preferred replica cannot
+    /// lead, the current leader can, and the partition has no other pending change. While a broker
+    /// is offline, this holds for all partitions that it led.
     pub(super) fn is_futile(&self, partition: Partition<'_>) -> bool {
         let can_lead = |broker: i32| {
             partition.isr().contains(&broker) && self.rules.image.may_lead(partition, broker)
         };
-        let first = self.rules.first_of(partition.replicas(), |_| true);
+        let preferred = self.rules.first_of(partition.replicas(), |_| true);
+
         self.kind == ElectionType::Preferred
             && partition.is_plain()
-            && !first.is_some_and(|id| can_lead(id) && id != partition.leader())
+            && !preferred.is_some_and(|id| can_lead(id) && id != partition.leader())
             && !self.rules.demoted.contains(partition.leader())
             && can_lead(partition.leader())
     }
@@ -212,9 +217,9 @@ impl<'a> Elections<'a> {
 /// The configuration of a topic that affects its elections.
 #[derive(Clone, Copy)]
 pub(in crate::controller) struct ElectionConfig {
-    /// Unclean if the configuration allows it.
+    /// [`Election::Unclean`] if the topic allows unclean elections, otherwise [`Election::Online`].
     pub election: Election,
-    /// The effective min.insync.replicas.
+    /// The effective `min.insync.replicas`, but at most the replication factor.
     pub min_isr: usize,
 }
 
@@ -235,7 +240,7 @@ impl<'a> ElectionConfigs<'a> {
             image,
             settings,
             default: ElectionConfig {
-                election: election_of(cluster_value(image, settings, UNCLEAN)),
+                election: election_for_unclean_config(cluster_value(image, settings, UNCLEAN)),
                 min_isr: cluster_min_isr(image, settings),
             },
         }
@@ -247,92 +252,107 @@ impl<'a> ElectionConfigs<'a> {
 
     fn election(&self, topic: TopicRef<'_>) -> Election {
         let value = || effective_value(self.image, self.settings, topic.name(), UNCLEAN);
-        match topic.config().and_then(|own| own.get(UNCLEAN)) {
-            Some(_) => election_of(value()),
+        match topic
+            .config()
+            .and_then(|topic_configs| topic_configs.get(UNCLEAN))
+        {
+            Some(_) => election_for_unclean_config(value()),
             None => self.default.election,
         }
     }
 
     pub(in crate::controller) fn of_topic(&self, topic: TopicRef<'_>) -> ElectionConfig {
-        let own = topic.config();
-        let is_set = |key| own.is_some_and(|own| own.get(key).is_some());
+        let topic_configs = topic.config();
+        let is_set =
+            |key| topic_configs.is_some_and(|topic_configs| topic_configs.get(key).is_some());
         let value = |key| effective_value(self.image, self.settings, topic.name(), key);
+
         let mut config = self.default;
         config.election = self.election(topic);
         if is_set(MIN_ISR) {
             let min_isr = value(MIN_ISR).and_then(|value| value.trim().parse().ok());
             config.min_isr = min_isr.unwrap_or(1);
         }
+
+        // As in Kafka, the min ISR is capped at the replication factor of the first partition.
         if config.min_isr > 1 {
             let first = topic.partition(PartitionId(0));
-            let replication_factor = first.map_or(1, |it| it.replicas().len());
+            let replication_factor = first.map_or(1, |partition| partition.replicas().len());
             config.min_isr = config.min_isr.min(replication_factor);
         }
         config
     }
 }
 
-fn election_of(unclean: Option<String>) -> Election {
-    match unclean.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
-        true => Election::Unclean,
-        false => Election::Online,
+fn election_for_unclean_config(unclean: Option<String>) -> Election {
+    if unclean.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+        Election::Unclean
+    } else {
+        Election::Online
     }
 }
 
-/// Removes the previous incarnation of a registering broker from in-sync sets, one slice per call.
-/// Without proof of a clean shutdown its replicas are not eligible either. Returns `None` when
-/// nothing is left.
+/// Removes the previous incarnation of a registering broker from the ISRs, one slice per call.
+/// Without proof of a clean shutdown, it is removed from the ELRs too. Returns the position to
+/// continue from, or `None` when nothing is left.
 pub(in crate::controller) fn remove_incarnation(
     view: &View<'_>,
     id: NodeId,
-    clean: bool,
+    was_clean_shutdown: bool,
     from: ScanPosition,
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
-    if levels::elr_enabled(view.image) && !clean {
-        let members = view.image.partitions_with_member_around(id, from);
-        update_slice(view, Cause::LostRecords(id), members, usize::MAX, records)
+    if levels::elr_enabled(view.image) && !was_clean_shutdown {
+        let partitions = view.image.partitions_with_member_around(id, from);
+        update_slice(
+            view,
+            Cause::LostRecords(id),
+            partitions,
+            usize::MAX,
+            records,
+        )
     } else {
         leave_in_sync(view, id, from, records)
     }
 }
 
-/// Removes an unregistered broker from in-sync sets and updates partitions in which it is eligible,
-/// one slice per call, each partition once.
+/// Removes a broker that is being unregistered from the ISRs, and updates the partitions that have
+/// it in their ELR. Each call handles one slice, and each partition is visited once.
 pub(in crate::controller) fn leave_all(
     view: &View<'_>,
     id: NodeId,
     from: ScanPosition,
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
-    let members = view.image.partitions_with_member_from(id, from);
-    update_slice(view, Cause::Leaves(id), members, CHECKS_MAX, records)
+    let partitions = view.image.partitions_with_member_from(id, from);
+    update_slice(view, Cause::Leaves(id), partitions, CHECKS_MAX, records)
 }
 
-/// Removes the broker from in-sync sets, one slice per call. Returns `None` if this slice was the
-/// last one. Without eligible leader replicas it stays in the sets in which it is alone.
+/// Removes the broker from the ISRs, one slice per call. Returns `None` if this slice was the last
+/// one. Without eligible leader replicas, it stays in an ISR of which it is the only member.
 pub(in crate::controller) fn leave_in_sync(
     view: &View<'_>,
     id: NodeId,
     from: ScanPosition,
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
-    let members = view.image.partitions_with_isr_member_around(id, from);
-    update_slice(view, Cause::Leaves(id), members, usize::MAX, records)
+    let partitions = view.image.partitions_with_isr_member_around(id, from);
+    update_slice(view, Cause::Leaves(id), partitions, usize::MAX, records)
 }
 
-/// Removes the broker from the in-sync sets of the partitions that it leads, one slice per call.
+/// Removes the broker from the ISRs of the partitions that it leads, one slice per call.
 pub(in crate::controller) fn leave_led(
     view: &View<'_>,
     id: NodeId,
     from: ScanPosition,
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
-    let led = view.image.partitions_with_leader_from(id, from);
-    update_slice(view, Cause::Leaves(id), led, usize::MAX, records)
+    let led_partitions = view.image.partitions_with_leader_from(id, from);
+    update_slice(view, Cause::Leaves(id), led_partitions, usize::MAX, records)
 }
 
-/// A change of a registration. `version` is the lowest one that has the changed field.
+/// Builds a BrokerRegistrationChangeRecord, in which `change` sets the changed field. `version` is
+/// the lowest record version that has this field.
 pub(in crate::controller) fn registration_change(
     version: i16,
     id: NodeId,
@@ -389,7 +409,7 @@ mod tests {
     /// The partitions that are skipped for this cause.
     fn skipped(world: &mut World, cause: Cause) -> Vec<i32> {
         world.rule(|view, _| {
-            let updates = Updates::new(view, cause);
+            let updater = PartitionUpdater::new(view, cause);
             let mut skipped = Vec::new();
             for FoundPartition {
                 topic,
@@ -397,10 +417,10 @@ mod tests {
                 state: old,
             } in view.image.partitions()
             {
-                let config = updates.configs.of_topic(topic);
-                if updates.is_unchanged(old, config.election) {
+                let config = updater.configs.of_topic(topic);
+                if updater.is_unchanged(old, config.election) {
                     let mut records = DecisionDraft::default();
-                    updates.compute(
+                    updater.add_change(
                         FoundPartition {
                             topic,
                             index: id,

@@ -15,49 +15,51 @@ use crate::image::{FoundPartition, Partition};
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
 use crate::types::Uuid;
 
-/// "No leader" in a record.
+/// The value of a record's `leader` for a partition without a leader.
 pub const NO_LEADER: i32 = -1;
-/// "The leader does not change" in a record.
+/// The value of a record's `leader` if the leader does not change.
 pub const NO_LEADER_CHANGE: i32 = -2;
-/// `LeaderRecoveryState` on the wire.
+/// The `LeaderRecoveryState` of a partition that is not recovering from an unclean election.
 pub const RECOVERED: i8 = 0;
-/// See [`RECOVERED`].
+/// The `LeaderRecoveryState` of a partition whose leader recovers from an unclean election.
 pub const RECOVERING: i8 = 1;
 
 /// Broker ids, borrowed from the old partition until they change: there may be a hundred thousand
 /// changes at once, and most keep most lists.
-type Ids<'a> = Cow<'a, [i32]>;
+type BrokerIds<'a> = Cow<'a, [i32]>;
 
 /// The result of a [`Change`].
 pub(in crate::controller) struct Changed {
-    /// `None` when nothing changes.
+    /// The PartitionChangeRecord, or `None` if nothing changes.
     pub record: Option<VersionedRecord>,
+    /// The election that was postponed until the logs of the replicas have been compared.
     pub deferred: Option<DeferredElection>,
 }
 
-/// A wanted change of one partition.
+/// A builder for the change of one partition, like Kafka's `PartitionChangeBuilder`.
 pub struct Change<'a> {
     partition: FoundPartition<'a>,
     old: Partition<'a>,
     rules: Rules<'a>,
-    /// Overrides [`Image::may_lead`].
+    /// Decides which brokers may lead, in place of [`Image::may_lead`].
     may_lead: Option<&'a dyn Fn(i32) -> bool>,
     min_isr: usize,
-    /// Changed directories by broker.
+    /// The new directory of each replica whose directory changes, by broker id.
     directories: BTreeMap<i32, Uuid>,
-    isr: Ids<'a>,
-    replicas: Ids<'a>,
-    removing: Ids<'a>,
-    adding: Ids<'a>,
-    elr: Ids<'a>,
+    isr: BrokerIds<'a>,
+    replicas: BrokerIds<'a>,
+    removing: BrokerIds<'a>,
+    adding: BrokerIds<'a>,
+    elr: BrokerIds<'a>,
+    /// A broker that may have lost records, and must not be in the ELR.
     unclean_shutdown: Option<i32>,
     election: Election,
     recovery: i8,
 }
 
 impl<'a> Change<'a> {
-    /// An empty change. `min_isr` is the effective min.insync.replicas, at most the replication
-    /// factor.
+    /// Starts a change that keeps everything as it is. `min_isr` is the effective
+    /// `min.insync.replicas`, at most the replication factor.
     #[must_use]
     pub fn new(rules: Rules<'a>, partition: FoundPartition<'a>, min_isr: usize) -> Self {
         let old = partition.state;
@@ -79,117 +81,127 @@ impl<'a> Change<'a> {
         }
     }
 
-    /// Replaces the rule which brokers may lead.
+    /// Sets the predicate that decides which brokers may lead, in place of the image's.
     #[must_use]
     pub const fn may_lead(mut self, may_lead: &'a dyn Fn(i32) -> bool) -> Self {
         self.may_lead = Some(may_lead);
         self
     }
 
-    /// The new in-sync replicas.
+    /// Sets the new ISR.
     #[must_use]
     pub fn isr(mut self, isr: Vec<i32>) -> Self {
         self.isr = Cow::Owned(isr);
         self
     }
 
-    /// The new replicas; added ones get the default directory of their broker.
+    /// Sets the new replicas. An added replica gets the default directory of its broker.
     #[must_use]
     pub fn replicas(mut self, replicas: Vec<i32>) -> Self {
         self.replicas = Cow::Owned(replicas);
         self
     }
 
-    /// The replicas that a reassignment removes.
+    /// Sets the replicas that a reassignment removes.
     #[must_use]
     pub fn removing(mut self, removing: Vec<i32>) -> Self {
         self.removing = Cow::Owned(removing);
         self
     }
 
-    /// The replicas that a reassignment adds.
+    /// Sets the replicas that a reassignment adds.
     #[must_use]
     pub fn adding(mut self, adding: Vec<i32>) -> Self {
         self.adding = Cow::Owned(adding);
         self
     }
 
-    /// Which replicas an election may choose; [`Election::Online`] by default.
+    /// Sets which replicas an election may choose. The default is [`Election::Online`].
     #[must_use]
     pub const fn election(mut self, election: Election) -> Self {
         self.election = election;
         self
     }
 
-    /// The new leader recovery state.
+    /// Sets the new leader recovery state.
     #[must_use]
     pub const fn recovery(mut self, recovery: i8) -> Self {
         self.recovery = recovery;
         self
     }
 
-    /// A replica that may have lost records and must not become eligible (KIP-966).
+    /// Marks a replica that may have lost records, and so must not be in the ELR (KIP-966).
     #[must_use]
     pub const fn unclean_shutdown(mut self, broker: i32) -> Self {
         self.unclean_shutdown = Some(broker);
         self
     }
 
-    /// The new directory of one replica.
+    /// Sets the new directory of the replica on `broker`.
     #[must_use]
     pub fn directory(mut self, broker: i32, directory: Uuid) -> Self {
         self.directories.insert(broker, directory);
         self
     }
 
-    /// The record if the election does not wait: for a forecast, and after a comparison.
+    /// Builds the record without letting the election wait for a log comparison. This is for
+    /// forecasts, and for elections whose comparison is over.
     #[must_use]
     pub fn ungated_record(self) -> Option<VersionedRecord> {
         self.record(None).record
     }
 
+    /// Builds the record. If `gate` makes the election wait for a log comparison, the partition
+    /// gets no leader, and the result has the deferred election.
     #[must_use]
     pub(in crate::controller) fn record(mut self, gate: Option<&ComparisonGate<'_>>) -> Changed {
         let mut record = self.empty_record();
         self.complete_reassignment();
-        self.find_eligible();
-        let (choice, deferred) =
-            match ElectionOutcome::from_choice(self.choice(), gate, self.partition, &self.replicas)
-            {
-                ElectionOutcome::Now(choice) => (Some(choice), None),
-                ElectionOutcome::AfterComparison(choice) => {
-                    (None, Some(DeferredElection::new(self.partition, choice)))
-                }
-                ElectionOutcome::Offline => (None, None),
-            };
+        self.update_elr();
+
+        let outcome =
+            ElectionOutcome::from_choice(self.choice(), gate, self.partition, &self.replicas);
+        let (choice, deferred) = match outcome {
+            ElectionOutcome::Now(choice) => (Some(choice), None),
+            ElectionOutcome::AfterComparison(choice) => {
+                (None, Some(DeferredElection::new(self.partition, choice)))
+            }
+            ElectionOutcome::Offline => (None, None),
+        };
         self.write_leader(choice, &mut record);
         if record.leader == NO_LEADER_CHANGE && !contains_all(&self.replicas, self.old.replicas()) {
             // With a new leader epoch, fetches of the removed replicas fail immediately.
             record.leader = self.old.leader();
         }
-        self.write_eligible(&mut record);
+
+        self.write_elr(&mut record);
+        // Without eligible leader replicas, the last member stays in the ISR, so that it can be
+        // elected when it returns.
         let may_write_isr = !self.isr.is_empty() || self.rules.elr_enabled;
         if record.isr.is_none() && may_write_isr && *self.isr != *self.old.isr() {
             record.isr = Some(self.isr.to_vec());
         }
         self.bump_epoch_on_shrink(&mut record);
-        self.write_last_leader(&mut record);
+
+        self.write_last_known_leader(&mut record);
         self.write_assignment(&mut record);
         if self.recovery != i8::from(self.old.recovering()) {
             record.leader_recovery_state = self.recovery;
         }
+
         Changed {
             record: self.finish(record),
             deferred,
         }
     }
 
-    /// The record, if the partition then has a leader with all committed messages.
+    /// Builds the record only if it gives the partition a leader with all committed messages.
     #[must_use]
     pub fn clean_record(mut self) -> Option<VersionedRecord> {
         self.complete_reassignment();
-        self.find_eligible();
-        self.choice().filter(|it| it.claim == Claim::Member)?;
+        self.update_elr();
+        self.choice()
+            .filter(|choice| choice.claim == Claim::Member)?;
         self.ungated_record()
     }
 
@@ -199,8 +211,8 @@ impl<'a> Change<'a> {
         *self.isr == *self.old.isr() && self.replicas.contains(&broker)
     }
 
-    /// The record of the new assignment alone. It elects no leader and
-    /// ends no reassignment, so another change can follow from the same state.
+    /// Builds a record with only the new replicas and directories. It elects no leader and ends no
+    /// reassignment, so another change can follow from the same state.
     #[must_use]
     pub fn assignment_record(self) -> Option<VersionedRecord> {
         let mut record = self.empty_record();
@@ -217,9 +229,10 @@ impl<'a> Change<'a> {
         }
     }
 
+    /// Gives the record its version, or drops it if it changes nothing.
     fn finish(&self, record: PartitionChangeRecord) -> Option<VersionedRecord> {
         let version = self.rules.metadata_version;
-        (!is_empty(&record))
+        (!changes_nothing(&record))
             .then(|| Record::PartitionChange(record).at(version.partition_change_record_version()))
     }
 
@@ -228,28 +241,34 @@ impl<'a> Change<'a> {
         if self.removing.is_empty() && self.adding.is_empty() {
             return;
         }
-        let keep = |list: &[i32]| -> Vec<i32> {
+
+        let without_removed = |list: &[i32]| -> Vec<i32> {
             let kept = list.iter().filter(|id| !self.removing.contains(id));
             kept.copied().collect()
         };
-        let isr = keep(&self.isr);
-        let replicas = keep(&self.replicas);
-        let emptied = !self.removing.is_empty() && (isr.is_empty() || replicas.is_empty());
+        let isr = without_removed(&self.isr);
+        let replicas = without_removed(&self.replicas);
+
+        // The removal must leave a replica in sync. If the replication factor shrinks, all
+        // remaining replicas must be in sync, not only the added ones.
+        let would_be_empty = !self.removing.is_empty() && (isr.is_empty() || replicas.is_empty());
         let shrinks = self.adding.len() < self.removing.len();
-        if emptied
+        if would_be_empty
             || !contains_all(&isr, &self.adding)
             || (shrinks && !contains_all(&isr, &replicas))
         {
             return;
         }
+
         self.isr = Cow::Owned(isr);
         self.replicas = Cow::Owned(replicas);
         self.removing = Cow::default();
         self.adding = Cow::default();
     }
 
-    /// Replicas that left an in-sync set below `min_isr` stay eligible (KIP-966).
-    fn find_eligible(&mut self) {
+    /// Computes the new ELR: while the ISR is below `min_isr`, the replicas that leave it stay
+    /// eligible (KIP-966).
+    fn update_elr(&mut self) {
         if !self.rules.elr_enabled {
             return;
         }
@@ -257,31 +276,37 @@ impl<'a> Change<'a> {
             self.elr = Cow::default();
             return;
         }
+
         let mut candidates: Vec<i32> = Vec::new();
         for id in self.elr.iter().chain(self.old.isr()) {
             if !candidates.contains(id) {
                 candidates.push(*id);
             }
         }
-        // The order of Java's HashSet: after a Java controller, a different order would be written
-        // as a change.
+
+        // This is the order of Java's HashSet. After a Java controller, any other order would be
+        // written as a change.
         candidates.sort_by_key(|id| (id ^ (id >> 16)) & 15);
         candidates.retain(|id| !self.isr.contains(id) && self.unclean_shutdown != Some(*id));
         self.elr = Cow::Owned(candidates);
     }
 
+    /// Writes the elected leader into the record, with the ISR that its election implies.
     fn write_leader(&mut self, choice: Option<Choice>, record: &mut PartitionChangeRecord) {
-        let leader = choice.map_or(NO_LEADER, |it| it.broker);
+        let leader = choice.map_or(NO_LEADER, |choice| choice.broker);
         if leader == self.old.leader() {
             return;
         }
+
+        // A leader from the ELR moves from there into the ISR.
         if self.elr.contains(&leader) {
             self.isr = Cow::Owned(vec![leader]);
             self.elr.to_mut().retain(|&id| id != leader);
         }
+
         record.leader = leader;
-        if choice.is_some_and(|it| it.claim != Claim::Member) {
-            // It may lack records that the others have; they must copy from it.
+        if choice.is_some_and(|choice| choice.claim != Claim::Member) {
+            // The new leader may lack records that the others have, so they must copy from it.
             record.isr = Some(vec![leader]);
             if !self.old.recovering() {
                 record.leader_recovery_state = RECOVERING;
@@ -289,7 +314,7 @@ impl<'a> Change<'a> {
         }
     }
 
-    /// The leader after this change, if the election does not wait.
+    /// Elects the leader after this change, as if the election did not wait for a log comparison.
     pub(in crate::controller) fn choice(&self) -> Option<Choice> {
         let proposed = Proposed {
             leader: self.old.leader(),
@@ -302,29 +327,30 @@ impl<'a> Change<'a> {
                 &[]
             },
         };
-        choose_leader(self.rules, &proposed, self.election, |id| {
-            self.is_online(id)
-        })
+        choose_leader(self.rules, &proposed, self.election, |id| self.can_lead(id))
     }
 
-    fn is_online(&self, broker: i32) -> bool {
+    fn can_lead(&self, broker: i32) -> bool {
         match self.may_lead {
             Some(may_lead) => may_lead(broker),
             None => self.rules.image.may_lead(self.old, broker),
         }
     }
 
-    fn write_eligible(&mut self, record: &mut PartitionChangeRecord) {
-        let clean = record.isr.is_none();
-        if !clean || !self.rules.elr_enabled {
+    fn write_elr(&mut self, record: &mut PartitionChangeRecord) {
+        // At this point, only an unclean election has written an ISR. It clears the ELR.
+        let is_unclean_election = record.isr.is_some();
+        if is_unclean_election || !self.rules.elr_enabled {
             self.elr = Cow::default();
         }
+
         if differ(&self.elr, self.old.elr()) {
             record.eligible_leader_replicas = Some(self.elr.to_vec());
         }
     }
 
-    /// Below 3.6-IV0, brokers notice a smaller in-sync set only by a new leader epoch.
+    /// Bumps the leader epoch when the ISR shrinks. Below 3.6-IV0, brokers notice a smaller ISR
+    /// only by a new leader epoch.
     fn bump_epoch_on_shrink(&self, record: &mut PartitionChangeRecord) {
         let version = self.rules.metadata_version;
         let shrinks = |isr: &Vec<i32>| !contains_all(isr, self.old.isr());
@@ -336,7 +362,9 @@ impl<'a> Change<'a> {
         }
     }
 
-    fn write_last_leader(&self, record: &mut PartitionChangeRecord) {
+    /// Stores the leader in the last known ELR when the partition goes offline, and clears that
+    /// list when the partition gets a leader again.
+    fn write_last_known_leader(&self, record: &mut PartitionChangeRecord) {
         if !self.rules.elr_enabled {
             return;
         }
@@ -348,16 +376,18 @@ impl<'a> Change<'a> {
     }
 
     fn directory_of(&self, broker: i32) -> Uuid {
-        let known = self.directories.get(&broker).copied();
-        known
+        let new_directory = self.directories.get(&broker).copied();
+        new_directory
             .or_else(|| self.old.directory_of(broker))
             .unwrap_or_else(|| self.rules.image.default_directory(broker))
     }
 
+    /// Writes the changed replicas, directories and reassignment lists into the record.
     fn write_assignment(&self, record: &mut PartitionChangeRecord) {
         if !self.replicas.is_empty() {
-            let same = self.directories.is_empty() && *self.replicas == *self.old.replicas();
-            if !same && self.rules.metadata_version.directory_assignment() {
+            let is_unchanged =
+                self.directories.is_empty() && *self.replicas == *self.old.replicas();
+            if !is_unchanged && self.rules.metadata_version.directory_assignment() {
                 let directories = self.replicas.iter().map(|id| self.directory_of(*id));
                 let old = self.old.directories();
                 if !directories.clone().eq(old) {
@@ -368,6 +398,7 @@ impl<'a> Change<'a> {
                 record.replicas = Some(self.replicas.to_vec());
             }
         }
+
         if differ(&self.removing, self.old.removing()) {
             record.removing_replicas = Some(self.removing.to_vec());
         }
@@ -377,27 +408,28 @@ impl<'a> Change<'a> {
     }
 }
 
-/// Keeps the new directory of a replica in a later change that started from the state before: the
-/// end of a reassignment lists all directories again.
+/// Writes the new `directory` of the replica on `broker` into a later record that was computed from
+/// the state before. The end of a reassignment lists all directories again, and would otherwise
+/// restore the old one.
 pub fn keep_directory(record: &mut PartitionChangeRecord, broker: i32, directory: Uuid) {
     let replicas = record.replicas.iter().flatten();
-    let mut places = replicas.zip(record.directories.iter_mut().flatten());
-    if let Some((_, place)) = places.find(|(id, _)| **id == broker) {
-        *place = directory;
+    let mut assignments = replicas.zip(record.directories.iter_mut().flatten());
+    if let Some((_, assigned)) = assignments.find(|(id, _)| **id == broker) {
+        *assigned = directory;
     }
 }
 
-/// For lists that are mostly empty. `!=` calls `memcmp`, which on some processors is slow for the
-/// unmapped address of an empty list.
+/// Compares two lists that are usually empty. It avoids `!=`, which calls `memcmp`: on some
+/// processors that is slow for the unmapped address of an empty list.
 fn differ(new: &[i32], old: &[i32]) -> bool {
     !new.iter().eq(old)
 }
 
-fn contains_all(set: &[i32], wanted: &[i32]) -> bool {
-    wanted.iter().all(|id| set.contains(id))
+fn contains_all(set: &[i32], required: &[i32]) -> bool {
+    required.iter().all(|id| set.contains(id))
 }
 
-fn is_empty(record: &PartitionChangeRecord) -> bool {
+fn changes_nothing(record: &PartitionChangeRecord) -> bool {
     let unchanged = PartitionChangeRecord {
         topic_id: record.topic_id,
         partition_id: record.partition_id,

@@ -1,9 +1,9 @@
 //! AlterPartitionReassignments and ListPartitionReassignments (KIP-455, KIP-860): moves replicas to
 //! other brokers.
 //!
-//! During a reassignment the partition has the wanted replicas, followed by those to be removed.
-//! Any later change of the partition that finds the wanted ones in sync completes the reassignment:
-//! see `partition_change`.
+//! During a reassignment the partition has the target replicas, followed by those to be removed.
+//! Any later change of the partition that finds the target replicas in sync completes the
+//! reassignment: see `partition_change`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,7 +33,7 @@ use crate::records::{Record, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, PartitionId};
 
 /// Handles AlterPartitionReassignments v0 and v1. Each partition succeeds or fails on its own; all
-/// records are written in one batch. Version 0 always allows other replication factors.
+/// records are written in one batch. Version 0 always allows a change of the replication factor.
 ///
 /// # Errors
 /// `POLICY_VIOLATION` if the request names too many partitions, or needs too many elections.
@@ -46,8 +46,11 @@ pub(in crate::controller) fn decide(
         let response = AlterPartitionReassignmentsResponse::default();
         return Ok(Decision::only(Reply::AlterPartitionReassignments(response)));
     }
-    let named = request.topics.iter();
-    let item_count = named.map(|topic| 1 + topic.partitions.len()).sum();
+
+    let requested_topics = request.topics.iter();
+    let item_count = requested_topics
+        .map(|topic| 1 + topic.partitions.len())
+        .sum();
     check_item_limit(item_count)?;
 
     let claims = erased_claims(view, soft, &request);
@@ -80,9 +83,9 @@ fn erased_claims<'a>(
     }
     let configs = ElectionConfigs::new(view);
     let rules = Rules::new(SafeguardPolicy::of(view));
-    let any_factor = request.allow_replication_factor_change;
+    let allows_factor_change = request.allow_replication_factor_change;
     let mut limits = Limits::new(view);
-    let drained = limits.drained(view, targets(view, request));
+    let drained_brokers = limits.drained(view, targets(view, request));
 
     // A request can name a partition twice.
     let mut claims = BTreeMap::new();
@@ -90,18 +93,24 @@ fn erased_claims<'a>(
         let Some(topic) = view.image.topic_by_name(&requested.name) else {
             continue;
         };
-        for wanted in &requested.partitions {
-            let index = PartitionId(wanted.partition_index);
-            let found = view.image.partition(topic.id(), index);
-            let Some(claim) = found.and_then(|found| soft.safeguards.pending_claim(view, found))
+        for requested_partition in &requested.partitions {
+            let index = PartitionId(requested_partition.partition_index);
+            let partition = view.image.partition(topic.id(), index);
+            let Some(claim) =
+                partition.and_then(|partition| soft.safeguards.pending_claim(view, partition))
             else {
                 continue;
             };
 
             let config = configs.of_topic(topic);
-            let limits = (&mut limits, drained.as_slice());
-            if let Ok(change) = alter(rules, (topic, config), wanted, any_factor, limits)
-                && !change.keeps_isr_and_replica(claim.choice.broker)
+            let limits = (&mut limits, drained_brokers.as_slice());
+            if let Ok(change) = change_for_partition(
+                rules,
+                (topic, config),
+                requested_partition,
+                allows_factor_change,
+                limits,
+            ) && !change.keeps_isr_and_replica(claim.choice.broker)
             {
                 claims.insert(claim.partition.key(), claim);
             }
@@ -116,32 +125,34 @@ fn reassign(
     soft: &mut SoftState,
     request: AlterPartitionReassignmentsRequest,
 ) -> Decision {
-    let any_factor = request.allow_replication_factor_change;
+    let allows_factor_change = request.allow_replication_factor_change;
     let mut records = soft.safeguards.draft(view);
-    let mut changed = BTreeSet::new();
-    let (configs, rules) = (
-        ElectionConfigs::new(view),
-        Rules::new(SafeguardPolicy::of(view)),
-    );
+    let mut changed_partitions = BTreeSet::new();
+    let configs = ElectionConfigs::new(view);
+    let rules = Rules::new(SafeguardPolicy::of(view));
     let mut limits = Limits::new(view);
-    let drained = limits.drained(view, targets(view, &request));
+    let drained_brokers = limits.drained(view, targets(view, &request));
+
     let mut responses = Vec::with_capacity(request.topics.len());
     for requested in request.topics {
         let topic = view.image.topic_by_name(&requested.name);
-        let topic = topic.map(|it| (it, configs.of_topic(it)));
-        let partitions = requested.partitions.iter().map(|wanted| {
-            let index = wanted.partition_index;
-            let altered = match topic {
-                // As in Java, the partitions beyond the limit are rejected and the others written.
+        let topic = topic.map(|topic| (topic, configs.of_topic(topic)));
+
+        let mut partitions = Vec::with_capacity(requested.partitions.len());
+        for requested_partition in &requested.partitions {
+            let index = requested_partition.partition_index;
+            let change = match topic {
+                // Like the Java controller, reject the partitions beyond the limit, and write the
+                // others.
                 Some(_) if records.len() >= RECORDS_PER_OPERATION_MAX => {
                     Err(ErrorCode::UnknownServerError.into())
                 }
-                Some((topic, config)) => alter(
+                Some((topic, config)) => change_for_partition(
                     rules,
                     (topic, config),
-                    wanted,
-                    any_factor,
-                    (&mut limits, &drained),
+                    requested_partition,
+                    allows_factor_change,
+                    (&mut limits, &drained_brokers),
                 ),
                 None => Err(ApiError::new(
                     ErrorCode::UnknownTopicOrPartition,
@@ -151,32 +162,41 @@ fn reassign(
                     ),
                 )),
             };
-            let altered = altered.map(|change| {
-                if let Some((record, (topic, _))) = records.add(change).zip(topic)
-                    && !changed.insert((topic.id(), index))
-                {
-                    add_directories(view, record);
+
+            let error = match change {
+                Ok(change) => {
+                    if let Some((record, (topic, _))) = records.add(change).zip(topic) {
+                        let is_repeated = !changed_partitions.insert((topic.id(), index));
+                        if is_repeated {
+                            add_directories(view, record);
+                        }
+                    }
+                    None
                 }
-            });
-            let (code, message) = error_fields(altered.err());
-            reply::ReassignablePartitionResponse::default()
-                .with_partition_index(index)
-                .with_error_code(code)
-                .with_error_message(message)
-        });
-        let partitions = partitions.collect();
+                Err(error) => Some(error),
+            };
+            let (code, message) = error_fields(error);
+            partitions.push(
+                reply::ReassignablePartitionResponse::default()
+                    .with_partition_index(index)
+                    .with_error_code(code)
+                    .with_error_message(message),
+            );
+        }
+
         let topic = reply::ReassignableTopicResponse::default().with_name(requested.name);
         responses.push(topic.with_partitions(partitions));
     }
+
     let response = AlterPartitionReassignmentsResponse::default()
         .with_error_message(None)
-        .with_allow_replication_factor_change(any_factor)
+        .with_allow_replication_factor_change(allows_factor_change)
         .with_responses(responses);
     let reply = Reply::AlterPartitionReassignments(response);
     Decision::atomic(soft.safeguards.finish(view, records), reply)
 }
 
-/// Each known partition of a request that gets new replicas, with those.
+/// The existing partitions for which the request has target replicas, each with that target.
 fn targets<'a>(
     view: &View<'a>,
     request: &AlterPartitionReassignmentsRequest,
@@ -184,26 +204,26 @@ fn targets<'a>(
     let topics = request
         .topics
         .iter()
-        .filter_map(|it| Some((view.image.topic_by_name(&it.name)?, it)));
+        .filter_map(|requested| Some((view.image.topic_by_name(&requested.name)?, requested)));
     topics.flat_map(|(topic, requested)| {
-        requested.partitions.iter().filter_map(move |it| {
-            let ids = it.replicas.as_ref()?.iter().map(|id| id.0);
-            Some((
-                topic.partition(PartitionId(it.partition_index))?,
-                ids.collect(),
-            ))
+        requested.partitions.iter().filter_map(move |partition| {
+            let target = partition.replicas.as_ref()?.iter().map(|id| id.0);
+            let state = topic.partition(PartitionId(partition.partition_index))?;
+            Some((state, target.collect()))
         })
     })
 }
 
-fn alter<'a>(
+/// Validates the request for one partition, and returns the change that starts or cancels its
+/// reassignment.
+fn change_for_partition<'a>(
     rules: Rules<'a>,
     (topic, config): (TopicRef<'a>, ElectionConfig),
-    wanted: &ReassignablePartition,
-    any_factor: bool,
-    (limits, drained): (&mut Limits<'_>, &[i32]),
+    requested: &ReassignablePartition,
+    allows_factor_change: bool,
+    (limits, drained_brokers): (&mut Limits<'_>, &[i32]),
 ) -> Result<Change<'a>, ApiError> {
-    let id = PartitionId(wanted.partition_index);
+    let id = PartitionId(requested.partition_index);
     let Some(old) = topic.partition(id) else {
         return Err(ApiError::new(
             ErrorCode::UnknownTopicOrPartition,
@@ -215,17 +235,18 @@ fn alter<'a>(
         index: id,
         state: old,
     };
+
     let change = Change::new(rules, partition, config.min_isr);
-    let change = match &wanted.replicas {
-        None => cancel(change.election(config.election), partition, config)?,
+    let change = match &requested.replicas {
+        None => cancel_reassignment(change.election(config.election), partition, config)?,
         Some(replicas) => {
             let replicas: Vec<i32> = replicas.iter().map(|id| id.0).collect();
             check_assignment(rules.image, &replicas, None)?;
-            if !any_factor {
-                check_factor(old, replicas.len())?;
+            if !allows_factor_change {
+                check_replication_factor(old, replicas.len())?;
             }
-            limits.reassign(topic.name(), old, &replicas, drained)?;
-            retarget(change, old, replicas)
+            limits.reassign(topic.name(), old, &replicas, drained_brokers)?;
+            start_reassignment(change, old, replicas)
         }
     };
     Ok(change)
@@ -246,16 +267,21 @@ fn add_directories(view: &View<'_>, record: &mut VersionedRecord) {
     }
 }
 
-/// Restores the replicas from before the reassignment.
-fn cancel<'a>(
+/// Cancels a reassignment: restores the replicas that the partition had before it.
+fn cancel_reassignment<'a>(
     change: Change<'a>,
-    found: FoundPartition<'_>,
+    partition: FoundPartition<'_>,
     config: ElectionConfig,
 ) -> Result<Change<'a>, ApiError> {
-    let (topic, id, old) = (found.topic, found.index, found.state);
+    let FoundPartition {
+        topic,
+        index: id,
+        state: old,
+    } = partition;
     if !old.reassigning() {
         return Err(ErrorCode::NoReassignmentInProgress.into());
     }
+
     let invalid =
         |message: String| Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
     let without_added = |list: &[i32]| -> Vec<i32> {
@@ -264,8 +290,9 @@ fn cancel<'a>(
     };
     let replicas = without_added(old.replicas());
     let mut isr = without_added(old.isr());
+
     if isr.is_empty() {
-        // All in-sync replicas would be removed.
+        // Only added replicas are in sync, so the remaining ones may lack records.
         let Some(&first) = replicas.first() else {
             let message = "Invalid replica assignment: addingReplicas contains all replicas.";
             return invalid(message.to_owned());
@@ -279,6 +306,7 @@ fn cancel<'a>(
         }
         isr.push(first);
     }
+
     Ok(change
         .isr(isr)
         .replicas(replicas)
@@ -287,17 +315,23 @@ fn cancel<'a>(
 }
 
 /// Starts a reassignment to the replicas in `target`.
-fn retarget<'a>(mut change: Change<'a>, old: Partition<'_>, target: Vec<i32>) -> Change<'a> {
-    let before: BTreeSet<i32> = old.replicas().iter().copied().collect();
-    let after: BTreeSet<i32> = target.iter().copied().collect();
-    let removing: Vec<i32> = before.difference(&after).copied().collect();
-    let adding: Vec<i32> = after.difference(&before).copied().collect();
+fn start_reassignment<'a>(
+    mut change: Change<'a>,
+    old: Partition<'_>,
+    target: Vec<i32>,
+) -> Change<'a> {
+    let old_replicas: BTreeSet<i32> = old.replicas().iter().copied().collect();
+    let new_replicas: BTreeSet<i32> = target.iter().copied().collect();
+    let removing: Vec<i32> = old_replicas.difference(&new_replicas).copied().collect();
+    let adding: Vec<i32> = new_replicas.difference(&old_replicas).copied().collect();
+
     let mut replicas = target;
     replicas.extend(&removing);
     if replicas != old.replicas() {
         change = change.replicas(replicas);
     }
-    // As in Java, empty lists do not replace those of an earlier reassignment.
+
+    // As in the Java controller, empty lists do not replace those of an earlier reassignment.
     if !removing.is_empty() {
         change = change.removing(removing);
     }
@@ -309,20 +343,20 @@ fn retarget<'a>(mut change: Change<'a>, old: Partition<'_>, target: Vec<i32>) ->
 
 /// Rejects a change of the replication factor, compared with the end of the current reassignment
 /// (KIP-860).
-fn check_factor(old: Partition<'_>, wanted: usize) -> Result<(), ApiError> {
+fn check_replication_factor(old: Partition<'_>, requested_factor: usize) -> Result<(), ApiError> {
     let current = if old.reassigning() {
-        let members = old.replicas().iter().chain(old.adding());
-        let members = members.filter(|id| !old.removing().contains(id));
-        members.collect::<BTreeSet<_>>().len()
+        let kept_replicas = old.replicas().iter().chain(old.adding());
+        let kept_replicas = kept_replicas.filter(|id| !old.removing().contains(id));
+        kept_replicas.collect::<BTreeSet<_>>().len()
     } else {
         old.replicas().len()
     };
-    if current == wanted {
+    if current == requested_factor {
         return Ok(());
     }
     Err(ApiError::new(
         ErrorCode::InvalidReplicationFactor,
-        format!("The replication factor is changed from {current} to {wanted}"),
+        format!("The replication factor is changed from {current} to {requested_factor}"),
     ))
 }
 
@@ -335,14 +369,19 @@ pub(in crate::controller) fn list(
     view: &View<'_>,
     request: &ListPartitionReassignmentsRequest,
 ) -> Result<Decision, ApiError> {
-    let named = request.topics.iter().flatten();
-    check_item_limit(named.map(|topic| 1 + topic.partition_indexes.len()).sum())?;
+    let requested_topics = request.topics.iter().flatten();
+    check_item_limit(
+        requested_topics
+            .map(|topic| 1 + topic.partition_indexes.len())
+            .sum(),
+    )?;
+
     let image = view.committed;
-    let found: Vec<Vec<FoundPartition<'_>>> = match &request.topics {
+    let partitions_by_topic: Vec<Vec<FoundPartition<'_>>> = match &request.topics {
         None => {
-            let mut all: Vec<_> = image.partitions_reassigning().collect();
-            all.sort_unstable_by_key(|found| (found.topic.name(), found.index));
-            let topics = all.chunk_by(|a, b| a.topic.id() == b.topic.id());
+            let mut reassigning: Vec<_> = image.partitions_reassigning().collect();
+            reassigning.sort_unstable_by_key(|partition| (partition.topic.name(), partition.index));
+            let topics = reassigning.chunk_by(|a, b| a.topic.id() == b.topic.id());
             topics.map(<[_]>::to_vec).collect()
         }
         Some(topics) => {
@@ -352,18 +391,21 @@ pub(in crate::controller) fn list(
                 let partitions = ids.filter_map(|id| image.partition(topic.id(), id));
                 Some(
                     partitions
-                        .filter(|found| found.state.reassigning())
+                        .filter(|partition| partition.state.reassigning())
                         .collect(),
                 )
             });
             topics.collect()
         }
     };
-    let topics = found.iter().filter(|partitions| !partitions.is_empty());
+
+    let topics = partitions_by_topic
+        .iter()
+        .filter(|partitions| !partitions.is_empty());
     let topics = topics.map(|partitions| {
         listed::OngoingTopicReassignment::default()
             .with_name(TopicName(text(partitions[0].topic.name())))
-            .with_partitions(partitions.iter().map(ongoing).collect())
+            .with_partitions(partitions.iter().map(ongoing_reassignment).collect())
     });
     let response = ListPartitionReassignmentsResponse::default()
         .with_error_message(None)
@@ -372,17 +414,15 @@ pub(in crate::controller) fn list(
     Ok(Decision::only(reply))
 }
 
-fn ongoing(
+fn ongoing_reassignment(
     FoundPartition {
-        index: id,
-        state: it,
-        ..
+        index: id, state, ..
     }: &FoundPartition<'_>,
 ) -> listed::OngoingPartitionReassignment {
-    let ids = |list: &[i32]| list.iter().copied().map(BrokerId).collect();
+    let broker_ids = |list: &[i32]| list.iter().copied().map(BrokerId).collect();
     listed::OngoingPartitionReassignment::default()
         .with_partition_index(id.0)
-        .with_replicas(ids(it.replicas()))
-        .with_adding_replicas(ids(it.adding()))
-        .with_removing_replicas(ids(it.removing()))
+        .with_replicas(broker_ids(state.replicas()))
+        .with_adding_replicas(broker_ids(state.adding()))
+        .with_removing_replicas(broker_ids(state.removing()))
 }

@@ -3,12 +3,13 @@
 use crate::image::{BrokerPhase, Image, Partition};
 use crate::types::NodeId;
 
+/// The state of one replica, as the metadata shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplicaPhase {
-    /// Its broker is not active.
+    /// The replica's broker is not active.
     Down(BrokerPhase),
     DirectoryOffline,
-    /// A reassignment adds it, and it is not in sync yet.
+    /// A reassignment adds the replica, and it is not in the ISR yet.
     Adding,
     Lagging,
     InSync,
@@ -22,12 +23,15 @@ impl ReplicaPhase {
             BrokerPhase::Active if !image.has_online_replica(partition, id) => {
                 Self::DirectoryOffline
             }
-            BrokerPhase::Active => match partition.isr().contains(&id) {
-                true if id == partition.leader() => Self::Leader,
-                true => Self::InSync,
-                false if partition.adding().contains(&id) => Self::Adding,
-                false => Self::Lagging,
-            },
+            BrokerPhase::Active if partition.isr().contains(&id) => {
+                if id == partition.leader() {
+                    Self::Leader
+                } else {
+                    Self::InSync
+                }
+            }
+            BrokerPhase::Active if partition.adding().contains(&id) => Self::Adding,
+            BrokerPhase::Active => Self::Lagging,
             other => Self::Down(other),
         }
     }

@@ -1,22 +1,22 @@
-//! What a change of a partition reads of the cluster.
+//! The cluster-wide state on which the change of a partition depends.
 
 use crate::controller::levels;
 use crate::controller::safeguards::{BrokerList, SafeguardPolicy};
 use crate::image::Image;
 use crate::types::features::MetadataVersion;
 
-/// The state of the cluster on which changes are computed.
+/// The features, brokers and broker rankings from which partition changes are computed.
 #[derive(Clone, Copy)]
 pub struct Rules<'a> {
     /// The finalized metadata.version.
     pub metadata_version: MetadataVersion,
-    /// `eligible.leader.replicas.version` is at least 1.
+    /// Whether `eligible.leader.replicas.version` is at least 1.
     pub elr_enabled: bool,
     /// The image with the brokers and their directories.
     pub image: &'a Image,
-    /// They come last in every election.
+    /// The brokers that the operator has demoted. Elections rank them after the other brokers.
     pub demoted: BrokerList<'a>,
-    /// They come even after the demoted ones.
+    /// The brokers that are listed as sick. Elections rank them even after the demoted ones.
     pub sick: BrokerList<'a>,
 }
 
@@ -33,7 +33,7 @@ impl<'a> Rules<'a> {
         }
     }
 
-    /// Java's controller knows neither demoted nor sick brokers.
+    /// The same rules without demoted and sick brokers, which the Java controller does not know.
     #[must_use]
     pub const fn as_java(self) -> Self {
         Self {
@@ -43,16 +43,18 @@ impl<'a> Rules<'a> {
         }
     }
 
-    /// The first of `replicas` that `fits`; a demoted or sick one only if no other does.
-    pub fn first_of(self, replicas: &[i32], fits: impl Fn(i32) -> bool) -> Option<i32> {
-        let mut fitting = replicas.iter().copied().filter(|id| fits(*id));
+    /// The first of `replicas` that satisfies `is_candidate`. A demoted or sick broker is chosen
+    /// only if there is no other candidate.
+    pub fn first_of(self, replicas: &[i32], is_candidate: impl Fn(i32) -> bool) -> Option<i32> {
+        let mut candidates = replicas.iter().copied().filter(|id| is_candidate(*id));
         match self.demoted.0.or(self.sick.0) {
-            None => fitting.next(),
-            Some(_) => fitting.min_by_key(|id| self.rank(*id)),
+            None => candidates.next(),
+            Some(_) => candidates.min_by_key(|id| self.rank(*id)),
         }
     }
 
-    /// Elections prefer the lowest rank.
+    /// The sort key of a broker in elections, which prefer the lowest: whether it is sick, and
+    /// whether it is demoted.
     #[must_use]
     pub fn rank(self, broker: i32) -> (bool, bool) {
         (self.sick.contains(broker), self.demoted.contains(broker))

@@ -11,48 +11,53 @@ use crate::image::{ConfigMap, FoundPartition, Image, Partition};
 use crate::records::{PartitionChangeRecord, Record};
 use crate::types::{Diagnosis, Illness, NodeId};
 
+/// Whether the value of a boolean config is `true`.
 pub fn is_true(value: &str) -> bool {
     value.trim().eq_ignore_ascii_case("true")
 }
 
-/// Whether a topic with a configuration allows unclean elections, as far as the metadata says.
+/// Returns a predicate: whether a topic with the given configs allows unclean elections. It sees
+/// only the configs in the metadata, not the static ones.
 pub fn allows_unclean(image: &Image) -> impl Fn(Option<&ConfigMap>) -> bool + use<> {
     let default = Layers::of_broker(image, None).lookup(UNCLEAN).next();
     let default = default.is_some_and(|(_, value)| is_true(value));
     move |config| {
         config
-            .and_then(|it| it.get(UNCLEAN))
+            .and_then(|configs| configs.get(UNCLEAN))
             .map_or(default, is_true)
     }
 }
 
-/// Whether the sick broker keeps a partition, of which it has a replica, from taking writes with
-/// `acks=all`.
-pub fn blocks_writes(sick: &Diagnosis, it: Partition<'_>, min_isr: MinIsr<'_>) -> bool {
-    let (id, is_short) = (sick.broker.0, it.isr().len() < min_isr.needed(it));
+/// Whether the `sick` broker, which has a replica of the partition, keeps the partition from taking
+/// writes with `acks=all`.
+pub fn blocks_writes(sick: &Diagnosis, partition: Partition<'_>, min_isr: MinIsr<'_>) -> bool {
+    let id = sick.broker.0;
+    let is_below_min_isr = partition.isr().len() < min_isr.needed(partition);
     match sick.illness {
-        _ if it.leader() < 0 => false,
+        _ if partition.leader() < 0 => false,
         Illness::Outdated => false,
-        Illness::Unreachable => it.leader() == id && (is_short || it.isr().len() > 1),
-        _ if !it.isr().contains(&id) => is_short,
+        Illness::Unreachable => {
+            partition.leader() == id && (is_below_min_isr || partition.isr().len() > 1)
+        }
+        _ if !partition.isr().contains(&id) => is_below_min_isr,
         Illness::Hung => true,
-        Illness::Lagging | Illness::Unknown => sick.peers.contains(&NodeId(it.leader())),
+        Illness::Lagging | Illness::Unknown => sick.peers.contains(&NodeId(partition.leader())),
     }
 }
 
-/// What a stop does to a partition; the worst first.
+/// What the stop of brokers does to a partition. The variants are ordered from worst to mildest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outcome {
     LosesData,
     GoesOffline,
     StopsWrites,
     DelaysRecovery,
-    /// The only one that allows the stop.
+    /// The ISR shrinks to exactly the min ISR. This is the only outcome that allows the stop.
     NoReserve,
 }
 
 impl Outcome {
-    /// The predicate of a sentence about partitions.
+    /// The outcome as a phrase that follows a subject such as "3 partitions".
     pub const fn words(self) -> &'static str {
         match self {
             Self::LosesData => "could lose messages in an unclean election",
@@ -64,13 +69,13 @@ impl Outcome {
     }
 }
 
-/// A partition without some of its brokers.
+/// The leader and ISR that a partition would have without some of its brokers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct State {
     pub leader: i32,
     pub isr: Vec<i32>,
-    /// For a write with `acks=all`.
-    needed: usize,
+    /// The ISR size that a write with `acks=all` needs.
+    min_isr: usize,
     is_unclean: bool,
 }
 
@@ -78,19 +83,22 @@ pub struct State {
 pub struct Effect {
     pub outcome: Option<Outcome>,
     pub after: State,
-    /// If the outcome is harmful, and another one with all replicas in sync: those that are not.
+    /// The replicas that are not in sync, if the outcome is harmful and would be different with all
+    /// replicas in sync.
     pub missing: Option<SmallVec<[i32; 4]>>,
-    /// Only sick brokers stop, which the partition cannot use. So the outcome is no objection.
+    /// Whether only sick brokers stop, which the partition cannot use anyway. The outcome is then
+    /// no objection to the stop.
     pub is_cure: bool,
 }
 
-/// The stop of some brokers, for one topic.
+/// Forecasts what the stop of some brokers does to the partitions of one topic.
 pub struct Stop<'a> {
     pub rules: Rules<'a>,
+    /// Whether a broker is one of those that stop.
     pub stops: &'a dyn Fn(i32) -> bool,
-    /// A broker that counts as stopped already, although it is not fenced.
+    /// Whether a broker counts as stopped already, although it is not fenced.
     pub is_silent: &'a dyn Fn(i32) -> bool,
-    /// A broker that is fenced, but runs.
+    /// Whether a broker runs, although it is fenced.
     pub is_starting: &'a dyn Fn(i32) -> bool,
     pub sick: &'a [Diagnosis],
     pub min_isr: MinIsr<'a>,
@@ -98,31 +106,36 @@ pub struct Stop<'a> {
 }
 
 impl Stop<'_> {
-    /// `None` if the brokers have no running replica of the partition.
-    pub fn effect(&self, found: FoundPartition<'_>) -> Option<Effect> {
-        let partition = found.state;
+    /// Forecasts the effect of the stop on one partition. Returns `None` if the stopping brokers
+    /// have no running replica of it.
+    pub fn effect(&self, found_partition: FoundPartition<'_>) -> Option<Effect> {
+        let partition = found_partition.state;
         let replicas = partition.replicas().iter().copied();
-        let runs = |id| self.rules.image.may_lead(partition, id);
-        let is_up = |id| runs(id) || (self.is_starting)(id);
+        let can_lead = |id| self.rules.image.may_lead(partition, id);
+        let is_up = |id| can_lead(id) || (self.is_starting)(id);
         replicas
             .clone()
             .find(|id| (self.stops)(*id) && is_up(*id))?;
-        let is_down = |id| (self.is_silent)(id) || !runs(id) || self.is_left_behind(partition, id);
-        let before = self.without(found, &is_down);
-        let after = self.without(found, &|id| is_down(id) || (self.stops)(id));
+
+        let is_down =
+            |id| (self.is_silent)(id) || !can_lead(id) || self.is_left_behind(partition, id);
+        let before = self.state_without(found_partition, &is_down);
+        let after = self.state_without(found_partition, &|id| is_down(id) || (self.stops)(id));
         let outcome = self.outcome(partition, &before, &after);
-        let is_useless = |id| self.is_useless(partition, id, &is_down);
-        // An election afterwards needs a running replica with all committed messages.
+
+        // An election after the stop needs a running replica with all committed messages.
         let may_lack_successor = outcome == Some(Outcome::GoesOffline)
             && partition.replicas().len() > 1
-            && (before.needed < 2 || replicas.clone().any(is_down));
+            && (before.min_isr < 2 || replicas.clone().any(is_down));
+        let is_useless_replica = |id| self.is_useless(partition, id, &is_down);
         let is_cure = outcome != Some(Outcome::LosesData)
             && !may_lack_successor
             && replicas
                 .clone()
                 .filter(|id| (self.stops)(*id))
-                .all(is_useless);
-        let outcome = outcome.filter(|it| !is_cure || *it != Outcome::DelaysRecovery);
+                .all(is_useless_replica);
+        let outcome = outcome.filter(|outcome| !is_cure || *outcome != Outcome::DelaysRecovery);
+
         let is_avoidable = !is_cure
             && !matches!(outcome, None | Some(Outcome::NoReserve))
             && outcome != self.outcome_in_sync(partition, &after);
@@ -139,19 +152,21 @@ impl Stop<'_> {
 
     /// Whether an unreachable leader that is to stop can drop this follower at any moment, and then
     /// acknowledge writes alone.
-    fn is_left_behind(&self, it: Partition<'_>, id: i32) -> bool {
-        let is_leader =
-            |sick: &Diagnosis| (sick.broker.0, sick.illness) == (it.leader(), Illness::Unreachable);
-        self.sick.iter().any(is_leader)
-            && id != it.leader()
-            && (self.stops)(it.leader())
-            && self.min_isr.needed(it) < 2
+    fn is_left_behind(&self, partition: Partition<'_>, id: i32) -> bool {
+        let is_unreachable_leader = |sick: &Diagnosis| {
+            (sick.broker.0, sick.illness) == (partition.leader(), Illness::Unreachable)
+        };
+        self.sick.iter().any(is_unreachable_leader)
+            && id != partition.leader()
+            && (self.stops)(partition.leader())
+            && self.min_isr.needed(partition) < 2
     }
 
-    /// An unreachable broker works as a follower, and as a leader that needs or has no follower.
+    /// Whether broker `id` is so sick that the partition cannot use it. A broker that is only
+    /// unreachable still works as a follower, and as a leader that needs or has no follower.
     fn is_useless(&self, partition: Partition<'_>, id: i32, is_down: &dyn Fn(i32) -> bool) -> bool {
         let remains = |id: &i32| !is_down(*id) && !(self.stops)(*id);
-        let sick = self.sick.iter().find(|it| it.broker.0 == id);
+        let sick = self.sick.iter().find(|diagnosis| diagnosis.broker.0 == id);
         sick.is_some_and(|sick| match sick.illness {
             Illness::Unreachable => {
                 blocks_writes(sick, partition, self.min_isr)
@@ -161,42 +176,55 @@ impl Stop<'_> {
         })
     }
 
-    /// Applies the controller's rule for fenced brokers.
-    fn without(&self, found: FoundPartition<'_>, is_down: &dyn Fn(i32) -> bool) -> State {
-        let old = found.state;
+    /// The state of the partition if the controller fenced all brokers for which `is_down` holds.
+    fn state_without(
+        &self,
+        found_partition: FoundPartition<'_>,
+        is_down: &dyn Fn(i32) -> bool,
+    ) -> State {
+        let old = found_partition.state;
         let may_lead = |id| !is_down(id);
         let isr = old.isr().iter().copied().filter(|id| may_lead(*id));
-        let change = Change::new(self.rules, found, self.min_isr.needed(old))
+        let election = if self.allows_unclean {
+            Election::Unclean
+        } else {
+            Election::Online
+        };
+        let change = Change::new(self.rules, found_partition, self.min_isr.needed(old))
             .may_lead(&may_lead)
-            .election(match self.allows_unclean {
-                true => Election::Unclean,
-                false => Election::Online,
-            })
+            .election(election)
             .isr(isr.collect());
+
         // The controller ends a reassignment only together with another change.
         let is_touched = old.leader() < 0 || old.isr().iter().any(|id| is_down(*id));
         let record = is_touched.then(|| change.ungated_record()).flatten();
-        let record = match record.map(|it| it.record) {
+        let record = match record.map(|versioned| versioned.record) {
             Some(Record::PartitionChange(record)) => record,
             _ => PartitionChangeRecord::default(),
         };
-        let leader = Some(record.leader).filter(|it| *it != NO_LEADER_CHANGE);
-        let leader = leader.unwrap_or_else(|| old.leader());
+
+        let leader = if record.leader == NO_LEADER_CHANGE {
+            old.leader()
+        } else {
+            record.leader
+        };
         let replicas = record.replicas.as_deref().unwrap_or_else(|| old.replicas());
         State {
             leader,
-            needed: self.min_isr.needed_with(leader, replicas.len()),
+            min_isr: self.min_isr.needed_with(leader, replicas.len()),
             isr: record.isr.unwrap_or_else(|| old.isr().to_vec()),
             is_unclean: record.leader_recovery_state == RECOVERING
                 || (leader >= 0 && !old.isr().contains(&leader) && !old.elr().contains(&leader)),
         }
     }
 
-    /// The first replica that returns may win an unclean election.
-    fn without_leader(&self, replicas: usize) -> Outcome {
-        match self.allows_unclean && replicas > 1 {
-            true => Outcome::LosesData,
-            false => Outcome::GoesOffline,
+    /// The outcome for a partition that loses its leader. It can lose data if the first replica
+    /// that returns may win an unclean election.
+    fn leaderless_outcome(&self, replica_count: usize) -> Outcome {
+        if self.allows_unclean && replica_count > 1 {
+            Outcome::LosesData
+        } else {
+            Outcome::GoesOffline
         }
     }
 
@@ -204,27 +232,32 @@ impl Stop<'_> {
         if after.is_unclean {
             Some(Outcome::LosesData)
         } else if before.leader >= 0 && after.leader < 0 {
-            Some(self.without_leader(partition.replicas().len()))
-        } else if before.leader < 0 || before.isr.len() < before.needed {
+            Some(self.leaderless_outcome(partition.replicas().len()))
+        } else if before.leader < 0 || before.isr.len() < before.min_isr {
             Some(Outcome::DelaysRecovery)
         } else {
-            writes(after.isr.len(), after.needed)
+            outcome_for_writes(after.isr.len(), after.min_isr)
         }
     }
 
-    /// The outcome once all replicas are in sync and a reassignment has ended.
+    /// The outcome that the stop would have with all replicas in sync and no reassignment under
+    /// way.
     fn outcome_in_sync(&self, partition: Partition<'_>, after: &State) -> Option<Outcome> {
         let replicas = partition.replicas().iter();
         let replicas = replicas.filter(|id| !partition.removing().contains(id));
-        let size = replicas.clone().count();
+        let replica_count = replicas.clone().count();
         match replicas.filter(|id| !(self.stops)(**id)).count() {
-            0 => Some(self.without_leader(size)),
-            left => writes(left, self.min_isr.needed_with(after.leader, size)),
+            0 => Some(self.leaderless_outcome(replica_count)),
+            remaining => outcome_for_writes(
+                remaining,
+                self.min_isr.needed_with(after.leader, replica_count),
+            ),
         }
     }
 }
 
-const fn writes(in_sync: usize, needed: usize) -> Option<Outcome> {
+/// What an ISR of `in_sync` replicas means for writes with `acks=all`, if they require `needed`.
+const fn outcome_for_writes(in_sync: usize, needed: usize) -> Option<Outcome> {
     if in_sync < needed {
         Some(Outcome::StopsWrites)
     } else if in_sync == needed {
