@@ -1,18 +1,19 @@
-//! Moves leaders and in-sync replicas when a broker is added or removed, one slice per step.
+//! Moves leaders and changes ISRs when a broker is fenced, unfenced or shut down, or loses a log
+//! directory. Such a *handover* handles one slice of the partitions per step.
 //!
-//! A broker of a large cluster is in the in-sync sets of a hundred thousand partitions. Changing
-//! them in one step would block all other requests for a quarter of a second. So a step makes at
-//! most [`leaders::SLICE`] changes, and the rest is a task that periodic work continues.
+//! A broker of a large cluster is in the ISRs of a hundred thousand partitions. Changing them in
+//! one step would block all other requests for a quarter of a second. So a step makes at most
+//! [`leaders::SLICE`] changes, and the rest is a task that periodic work continues.
 //!
 //! Changes between two steps need no special handling:
 //!
 //! * Each step is computed from the image at that time. The last step of [`Goal::Fence`] and
 //!   [`Goal::Shutdown`] checks all partitions and finds at most one slice, so a broker that joined
-//!   an in-sync set again after an earlier step leaves it then.
-//! * Fencing changes the in-sync sets first and the registration last. A controller that takes over
-//!   in between finds a silent, unfenced broker and fences it.
-//! * A heartbeat cancels the fencing. Leaders add the broker to their in-sync sets again, and an
-//!   election returns the partitions that have lost their leader with it.
+//!   an ISR again after an earlier step leaves it then.
+//! * Fencing changes the ISRs first and the registration last. A controller that takes over in
+//!   between finds a silent, unfenced broker and fences it.
+//! * A heartbeat cancels the fencing. Leaders add the broker to their ISRs again, and an election
+//!   gives it back the partitions that became leaderless.
 //! * A controlled shutdown changes the registration first. The broker may stop when the others have
 //!   applied the last step, whose offset is unknown until then. After a change of leadership its
 //!   next heartbeat continues the shutdown.
@@ -22,8 +23,8 @@
 //!   heartbeat, so a controller that takes over is notified again.
 //! * A task belongs to an incarnation and ends when another one has registered.
 //!
-//! Java gives no stronger guarantee: it computes the changes at once, but writes them in batches of
-//! which the last ones may be lost with the leadership.
+//! The Java controller gives no stronger guarantee: it computes the changes at once, but writes
+//! them in batches of which the last ones may be lost with the leadership.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -31,18 +32,18 @@ use super::sessions::Sessions;
 use crate::controller::View;
 use crate::controller::partitions::leaders::{self, CHECKS_MAX, Cause, registration_change};
 use crate::controller::safeguards::DecisionDraft;
-use crate::image::{Broker, FoundPartition, Image, ScanPosition};
+use crate::image::{Broker, Image, ScanPosition};
 use crate::records::{Record, VersionedRecord};
 use crate::types::{BrokerEpoch, Instant, NodeId, Offset, Uuid};
 
-/// The purpose of a task.
+/// What a handover task must achieve for its broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Goal {
-    /// Fence the broker.
+    /// Remove the broker from all ISRs, and then fence it.
     Fence,
-    /// Move all leaders away from the broker (KIP-841).
+    /// Move all leaders away from the broker, for its controlled shutdown (KIP-841).
     Shutdown,
-    /// Elect leaders for leaderless partitions: the broker was unfenced, or stays so.
+    /// Elect leaders for leaderless partitions, because the broker was unfenced or stays unfenced.
     Elect,
     /// Remove failed log directories of the broker (KIP-858).
     RemoveDirectories(Vec<Uuid>),
@@ -54,31 +55,35 @@ impl Goal {
     }
 }
 
-/// The remaining work for one broker.
+/// The remaining work of one broker's handover.
 #[derive(Clone, Debug)]
 pub(super) struct Task {
-    /// The broker's incarnation; `None` for elections of any broker.
+    /// The id and epoch of the broker, or `None` for a task that elects leaders among all brokers.
     broker: Option<(NodeId, BrokerEpoch)>,
     goal: Goal,
     position: ScanPosition,
-    /// The first pass has ended: over the partitions in failed directories, or those that it leads.
-    all_checked: bool,
-    /// The record of the last new leader, and until when the next step waits for its commit.
-    pause: Option<(Offset, Instant)>,
+    /// Whether the first pass has ended. It covers the partitions that the broker leads or, for
+    /// [`Goal::RemoveDirectories`], those in the failed directories.
+    is_first_pass_done: bool,
+    /// The offset of the last record that elected a new leader, and the time until which the next
+    /// step waits for the commit of that record.
+    commit_wait: Option<(Offset, Instant)>,
 }
 
-/// The limit of that wait, from the start of the step before.
-const PAUSE_MS: u64 = 25;
+/// The longest wait for the commit of new leaders, measured from the start of the step that elected
+/// them.
+const COMMIT_WAIT_MS: u64 = 25;
 
-/// All tasks: at most one per broker, and one more for its failed directories.
+/// The queue of unfinished handovers: at most one task per broker, and one more for its failed
+/// directories.
 #[derive(Clone, Debug, Default)]
 pub struct Handovers {
     tasks: VecDeque<Task>,
 }
 
-/// `fenced` in a registration change.
+/// The value of `fenced` in a BrokerRegistrationChangeRecord that fences the broker.
 const FENCE: i8 = 1;
-/// See [`FENCE`].
+/// The value of `fenced` in a BrokerRegistrationChangeRecord that unfences the broker.
 const UNFENCE: i8 = -1;
 
 impl Handovers {
@@ -96,31 +101,34 @@ impl Handovers {
         !self.tasks.is_empty()
     }
 
-    /// The earliest time for periodic work, if the records below `committed` are committed. A step
-    /// would delay the commit of the last new leaders. The task of another broker does not wait.
+    /// The earliest time for periodic work, given that the records below `committed` are committed.
+    /// A further step would delay the commit of the new leaders, so it waits for that commit,
+    /// unless another task is queued.
     #[must_use]
     pub fn paused_until(&self, committed: Offset) -> Instant {
-        match self.tasks.front().and_then(|task| task.pause) {
-            Some((last, until)) if committed <= last && self.tasks.len() == 1 => until,
+        match self.tasks.front().and_then(|task| task.commit_wait) {
+            Some((last_election, until)) if committed <= last_election && self.tasks.len() == 1 => {
+                until
+            }
             _ => Instant(0),
         }
     }
 
-    /// Whether there is a next step that is not for this broker.
+    /// Whether the next step belongs to a task that is not for broker `id`.
     pub(in crate::controller) fn serve_other_than(&self, id: NodeId) -> bool {
         self.tasks.front().is_some_and(|task| !task.is_of(id))
     }
 
-    /// Removes the broker from every in-sync set and then fences it. Returns false if that needs
-    /// more steps.
+    /// Removes the broker from every ISR and then fences it. Returns false if that needs more
+    /// steps.
     pub(super) fn fence(
         &mut self,
         view: &View<'_>,
         broker: &Broker,
         records: &mut DecisionDraft<'_>,
     ) -> bool {
-        let task = self.resume(broker, Goal::Fence);
-        self.run(view, task, records)
+        let task = self.take_or_create_task(broker, Goal::Fence);
+        self.run_step(view, task, records)
     }
 
     /// Starts or continues a controlled shutdown (KIP-841). Returns false if that needs more steps.
@@ -133,8 +141,8 @@ impl Handovers {
         if !broker.in_controlled_shutdown {
             records.push(shutdown_record(broker));
         }
-        let task = self.resume(broker, Goal::Shutdown);
-        self.run(view, task, records)
+        let task = self.take_or_create_task(broker, Goal::Shutdown);
+        self.run_step(view, task, records)
     }
 
     /// Unfences the broker and then elects it for leaderless partitions. Returns false if that
@@ -148,9 +156,10 @@ impl Handovers {
         records.push(registration_change(0, broker.id, broker.epoch, |record| {
             record.fenced = UNFENCE;
         }));
-        let mut task = self.resume(broker, Goal::Elect);
+
+        let mut task = self.take_or_create_task(broker, Goal::Elect);
         let cause = Cause::Comes(broker.id);
-        let next = elect(view, cause, true, ScanPosition::default(), records);
+        let next = elect_leaderless(view, cause, true, ScanPosition::default(), records);
         if let Some(position) = next {
             task.position = position;
             self.tasks.push_back(task);
@@ -158,8 +167,8 @@ impl Handovers {
         next.is_none()
     }
 
-    /// Removes replicas in failed directories from in-sync sets, and then the directories from the
-    /// registration.
+    /// Removes the broker's replicas in failed directories from the ISRs, and then removes the
+    /// directories from its registration.
     pub(super) fn lose_directories(
         &mut self,
         view: &View<'_>,
@@ -168,20 +177,25 @@ impl Handovers {
         records: &mut DecisionDraft<'_>,
     ) {
         let offline: BTreeSet<&Uuid> = offline.iter().collect();
-        let known = broker.directories.iter().copied();
-        let lost: Vec<Uuid> = known.filter(|it| offline.contains(it)).collect();
-        if !lost.is_empty() {
-            let task = self.resume(broker, Goal::RemoveDirectories(lost));
-            self.run(view, task, records);
+        let registered = broker.directories.iter().copied();
+        let failed_directories: Vec<Uuid> = registered
+            .filter(|directory| offline.contains(directory))
+            .collect();
+        if !failed_directories.is_empty() {
+            let task =
+                self.take_or_create_task(broker, Goal::RemoveDirectories(failed_directories));
+            self.run_step(view, task, records);
         }
     }
 
-    /// Starts to fence a broker with the next step.
+    /// Queues the fencing of a broker. It starts with the next periodic step.
     pub(in crate::controller) fn fence_later(&mut self, broker: &Broker) {
-        let task = self.resume(broker, Goal::Fence);
+        let task = self.take_or_create_task(broker, Goal::Fence);
         self.tasks.push_back(task);
     }
 
+    /// Cancels an unfinished fencing. The task turns into elections, because its earlier steps may
+    /// have left partitions without a leader.
     pub(super) fn cancel_fencing(&mut self, id: NodeId) {
         let mut tasks = self.tasks.iter_mut();
         if let Some(task) = tasks.find(|task| task.is_of(id) && task.goal == Goal::Fence) {
@@ -189,21 +203,24 @@ impl Handovers {
         }
     }
 
-    /// Checks all leaderless partitions once more. A request has failed after a broker left some of
-    /// its in-sync sets. That broker stays unfenced, so no unfencing will elect it.
+    /// Queues another check of all leaderless partitions, because a request has failed after a
+    /// broker left some of its ISRs. That broker stays unfenced, so no unfencing will elect it.
     pub(in crate::controller) fn elect_later(&mut self) {
         let task = Task::new(None, Goal::Elect);
-        match self.tasks.iter_mut().find(|it| it.broker.is_none()) {
-            Some(known) => *known = task,
+        match self.tasks.iter_mut().find(|queued| queued.broker.is_none()) {
+            Some(queued) => *queued = task,
             None => self.tasks.push_back(task),
         }
     }
 
-    /// The broker's tasks with their indexes, for [`Self::restore`].
+    /// Copies of the broker's tasks with their positions in the queue, for [`Self::restore`].
     pub(super) fn tasks_of(&self, id: NodeId) -> Vec<(usize, Task)> {
-        let all = self.tasks.iter().enumerate();
-        let own = all.filter(|(_, task)| task.is_of(id));
-        own.map(|(index, task)| (index, task.clone())).collect()
+        self.tasks
+            .iter()
+            .enumerate()
+            .filter(|(_, task)| task.is_of(id))
+            .map(|(index, task)| (index, task.clone()))
+            .collect()
     }
 
     /// Restores the broker's tasks. The tasks of other brokers must not have changed.
@@ -216,11 +233,12 @@ impl Handovers {
 
     /// Takes the broker's task for this goal, or creates one. A task with another goal is dropped:
     /// the new goal includes it or makes it obsolete.
-    fn resume(&mut self, broker: &Broker, goal: Goal) -> Task {
+    fn take_or_create_task(&mut self, broker: &Broker, goal: Goal) -> Task {
         let incarnation = Some((broker.id, broker.epoch));
         let is_replaced = |task: &Task| {
             task.is_of(broker.id) && task.goal.removes_directories() == goal.removes_directories()
         };
+
         let index = self.tasks.iter().position(is_replaced);
         match index.and_then(|index| self.tasks.remove(index)) {
             Some(task) if task.broker == incarnation && task.goal == goal => task,
@@ -229,33 +247,53 @@ impl Handovers {
     }
 
     /// Runs one step of a task. Returns true if it is done; otherwise the task is queued again.
-    fn run(&mut self, view: &View<'_>, mut task: Task, records: &mut DecisionDraft<'_>) -> bool {
+    fn run_step(
+        &mut self,
+        view: &View<'_>,
+        mut task: Task,
+        records: &mut DecisionDraft<'_>,
+    ) -> bool {
         let next = match (task.broker, &task.goal) {
-            (Some((id, _)), Goal::Fence | Goal::Shutdown) => leave(view, id, &mut task, records),
-            (Some((id, _)), Goal::RemoveDirectories(lost)) => {
-                let next = leave_directories(view, id, lost, &task, records);
-                if next.is_none() && !task.all_checked && task.position != ScanPosition::default() {
-                    task.all_checked = true;
+            (Some((id, _)), Goal::Fence | Goal::Shutdown) => {
+                leave_isrs_leaders_first(view, id, &mut task, records)
+            }
+            (Some((id, _)), Goal::RemoveDirectories(failed_directories)) => {
+                let next = leave_directories(view, id, failed_directories, &task, records);
+                // If the first pass took several steps, replicas may have joined ISRs again
+                // meanwhile, so a second pass follows.
+                if next.is_none()
+                    && !task.is_first_pass_done
+                    && task.position != ScanPosition::default()
+                {
+                    task.is_first_pass_done = true;
                     Some(ScanPosition::default())
                 } else {
                     next
                 }
             }
-            (broker, _) => elect(view, Cause::Came, broker.is_some(), task.position, records),
+            (broker, _) => {
+                elect_leaderless(view, Cause::Came, broker.is_some(), task.position, records)
+            }
         };
         if let Some(position) = next {
             task.position = position;
             self.tasks.push_front(task);
             return false;
         }
+
+        // All partitions are updated, so the registration can change.
         match (task.broker, task.goal) {
             (Some((id, epoch)), Goal::Fence) => {
                 records.push(registration_change(0, id, epoch, |record| {
                     record.fenced = FENCE;
                 }));
             }
-            (Some((id, _)), Goal::RemoveDirectories(lost)) => {
-                records.extend(remove_directories(view.image, id, &lost));
+            (Some((id, _)), Goal::RemoveDirectories(failed_directories)) => {
+                records.extend(directory_removal_record(
+                    view.image,
+                    id,
+                    &failed_directories,
+                ));
             }
             _ => {}
         }
@@ -269,8 +307,8 @@ impl Task {
             broker,
             goal,
             position: ScanPosition::default(),
-            all_checked: false,
-            pause: None,
+            is_first_pass_done: false,
+            commit_wait: None,
         }
     }
 
@@ -278,8 +316,9 @@ impl Task {
         self.broker.is_some_and(|(broker, _)| broker == id)
     }
 
-    /// Whether the incarnation is still registered and in the state that the task is for.
-    fn is_wanted(&self, image: &Image) -> bool {
+    /// Whether the task's broker is still registered with the same epoch, and in the state that the
+    /// task expects.
+    fn is_still_needed(&self, image: &Image) -> bool {
         let Some((id, epoch)) = self.broker else {
             return true;
         };
@@ -290,129 +329,155 @@ impl Task {
     }
 }
 
-/// The broker begins to shut down.
+/// The record that marks the broker as being in controlled shutdown.
 pub(super) fn shutdown_record(broker: &Broker) -> VersionedRecord {
     registration_change(1, broker.id, broker.epoch, |record| {
         record.in_controlled_shutdown = 1;
     })
 }
 
-/// Runs one step of the first task.
+/// Runs one step of the first queued handover, and updates the broker's session if that was the
+/// last step.
 pub(in crate::controller) fn step(
     view: &View<'_>,
     handovers: &mut Handovers,
-    brokers: &mut Sessions,
+    sessions: &mut Sessions,
     records: &mut DecisionDraft<'_>,
 ) {
     let Some(task) = handovers.tasks.pop_front() else {
         return;
     };
-    if !task.is_wanted(view.image) {
+    if !task.is_still_needed(view.image) {
         return;
     }
-    let (broker, goal) = (task.broker, task.goal.clone());
-    let done = handovers.run(view, task, records);
-    if let Some((id, _)) = broker.filter(|_| done) {
+
+    let broker = task.broker;
+    let goal = task.goal.clone();
+    let is_done = handovers.run_step(view, task, records);
+
+    if is_done && let Some((id, _)) = broker {
         match goal {
-            Goal::Fence => brokers.report(id, true, -1),
+            Goal::Fence => sessions.report(id, true, -1),
             Goal::Shutdown => {
                 let offset = view.last_of(records).0;
-                brokers.set_shutdown_offset(id, offset);
+                sessions.set_shutdown_offset(id, offset);
             }
-            Goal::RemoveDirectories(_) => brokers.reset_offset(id),
+            Goal::RemoveDirectories(_) => sessions.reset_offset(id),
             Goal::Elect => {}
         }
     }
 }
 
-/// Producers wait for new leaders, so those come first if one step is not enough for all changes.
-fn leave(
+/// Removes the broker from the next slice of its ISRs. Producers wait for new leaders, so the
+/// partitions that it leads come first if one step is not enough for all changes. Returns the
+/// position to continue from, or `None` when no partition is left.
+fn leave_isrs_leaders_first(
     view: &View<'_>,
     id: NodeId,
     task: &mut Task,
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
-    let (start, count) = (ScanPosition::default(), records.len());
-    if task.all_checked {
+    if task.is_first_pass_done {
         return leaders::leave_in_sync(view, id, task.position, records);
     }
-    let (image, free) = (view.image, view.settings.slice.saturating_sub(count));
-    // Leaders are members too, and cheaper to find.
-    let mut led = image.partitions_with_leader(id);
-    let members = || image.partitions_with_isr_member_around(id, start);
-    if task.position == start && led.nth(free).is_none() && members().nth(free).is_none() {
+
+    // If all changes fit into this step, their order does not matter. The partitions that the
+    // broker leads have it in the ISR too, and are cheaper to find, so they are counted first.
+    let start = ScanPosition::default();
+    let earlier_count = records.len();
+    let capacity = view.settings.slice.saturating_sub(earlier_count);
+    let mut led_partitions = view.image.partitions_with_leader(id);
+    let isr_partitions = || view.image.partitions_with_isr_member_around(id, start);
+    if task.position == start
+        && led_partitions.nth(capacity).is_none()
+        && isr_partitions().nth(capacity).is_none()
+    {
         return leaders::leave_in_sync(view, id, start, records);
     }
-    records.reserve(free.min(leaders::SLICE));
+
+    records.reserve(capacity.min(leaders::SLICE));
     if let Some(next) = leaders::leave_led(view, id, task.position, records) {
         return Some(next);
     }
-    task.all_checked = true;
-    let mut leaders = members().map(|(_, found)| found.state.leader());
-    if records.len() > count && leaders.any(|it| it >= 0 && it != id.0) {
-        task.pause = Some((view.last_of(records), view.now.instant.plus_ms(PAUSE_MS)));
+    task.is_first_pass_done = true;
+
+    // Let the new leaders commit before the broker leaves the ISRs in which it only follows.
+    let mut current_leaders = isr_partitions().map(|(_, partition)| partition.state.leader());
+    if records.len() > earlier_count && current_leaders.any(|leader| leader >= 0 && leader != id.0)
+    {
+        task.commit_wait = Some((
+            view.last_of(records),
+            view.now.instant.plus_ms(COMMIT_WAIT_MS),
+        ));
         return Some(start);
     }
-    let key = |it: &VersionedRecord| match &it.record {
-        Record::PartitionChange(it) => Some((it.topic_id, it.partition_id)),
+
+    // The image does not have this step's records yet, so their partitions must be skipped.
+    let partition_key = |versioned: &VersionedRecord| match &versioned.record {
+        Record::PartitionChange(change) => Some((change.topic_id, change.partition_id)),
         _ => None,
     };
-    let written = BTreeSet::from_iter(records[count..].iter().filter_map(key));
-    let rest = members().filter(
-        |(
-            _,
-            FoundPartition {
-                topic, index: at, ..
-            },
-        )| !written.contains(&(topic.id(), at.0)),
-    );
-    leaders::update_slice(view, Cause::Leaves(id), rest, usize::MAX, records)
+    let changed = BTreeSet::from_iter(records[earlier_count..].iter().filter_map(partition_key));
+    let unchanged = isr_partitions()
+        .filter(|(_, partition)| !changed.contains(&(partition.topic.id(), partition.index.0)));
+    leaders::update_slice(view, Cause::Leaves(id), unchanged, usize::MAX, records)
 }
 
 /// Updates a slice of the partitions with replicas in failed directories. The first pass checks all
 /// of them, most of which need no change if the replica is not in sync; the second pass checks
-/// those that joined the in-sync set again. A single step does both.
+/// those that joined the ISR again. If the first pass takes a single step, there is no second one.
 fn leave_directories(
     view: &View<'_>,
     id: NodeId,
-    lost: &[Uuid],
+    failed_directories: &[Uuid],
     task: &Task,
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
-    let (image, cause, from) = (view.image, Cause::Leaves(id), task.position);
-    if task.all_checked {
-        let in_sync = image.partitions_in_sync_in_directories_around(id, lost, from);
+    let image = view.image;
+    let cause = Cause::Leaves(id);
+    let from = task.position;
+
+    if task.is_first_pass_done {
+        let in_sync = image.partitions_in_sync_in_directories_around(id, failed_directories, from);
         return leaders::update_slice(view, cause, in_sync, usize::MAX, records);
     }
-    let all = image.partitions_in_directories_from(id, lost, from);
-    leaders::update_slice(view, cause, all, CHECKS_MAX, records)
+    let partitions = image.partitions_in_directories_from(id, failed_directories, from);
+    leaders::update_slice(view, cause, partitions, CHECKS_MAX, records)
 }
 
-/// The registration without the failed directories.
-fn remove_directories(image: &Image, id: NodeId, lost: &[Uuid]) -> Option<VersionedRecord> {
+/// The record that removes the failed directories from the broker's registration.
+fn directory_removal_record(
+    image: &Image,
+    id: NodeId,
+    failed_directories: &[Uuid],
+) -> Option<VersionedRecord> {
     let broker = image.broker(id)?;
-    let known = broker.directories.iter().copied();
-    let left: Vec<Uuid> = known.filter(|it| !lost.contains(it)).collect();
+    let registered = broker.directories.iter().copied();
+    let online_directories: Vec<Uuid> = registered
+        .filter(|directory| !failed_directories.contains(directory))
+        .collect();
     tracing::warn!(
         "Log directories of broker {id} failed: {} offline, {} still online",
-        lost.len(),
-        left.len()
+        failed_directories.len(),
+        online_directories.len()
     );
-    let change = registration_change(2, id, broker.epoch, |record| record.log_dirs = left);
+    let change = registration_change(2, id, broker.epoch, |record| {
+        record.log_dirs = online_directories
+    });
     Some(change)
 }
 
-/// Updates a slice of the leaderless partitions. When a broker was unfenced, `all` of them are
-/// checked: as in Java, a partition without a new leader may still lose its eligible replicas. A
-/// task without a broker checks only partitions that could have a leader.
-fn elect(
+/// Updates a slice of the leaderless partitions. When a broker was unfenced, `checks_all` is set:
+/// as in the Java controller, a partition without a new leader may still lose its eligible
+/// replicas. A task without a broker checks only partitions that could have a leader.
+fn elect_leaderless(
     view: &View<'_>,
     cause: Cause,
-    all: bool,
+    checks_all: bool,
     from: ScanPosition,
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
-    let may_lead = |id| all || view.image.broker(id).is_some_and(Broker::is_active);
+    let may_lead = |id| checks_all || view.image.broker(id).is_some_and(Broker::is_active);
     let leaderless = view.image.partitions_without_leader_from(may_lead, from);
     leaders::update_slice(view, cause, leaderless, CHECKS_MAX, records)
 }

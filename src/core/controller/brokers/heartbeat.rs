@@ -25,7 +25,8 @@ use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, Uuid};
 pub struct BrokerRollback {
     id: NodeId,
     state: Option<BrokerState>,
-    /// The tasks with their indexes. Mostly empty, so that a heartbeat allocates nothing.
+    /// The broker's handover tasks with their positions in the queue. There are usually none, so a
+    /// heartbeat allocates nothing.
     tasks: Vec<(usize, Task)>,
 }
 
@@ -53,29 +54,30 @@ impl SoftState {
 
     /// Restores the state from before a decision that was not written. No other decision may have
     /// been made since.
-    pub fn restore(&mut self, before: BrokerRollback) {
-        self.brokers.restore(before.id, before.state);
-        self.handovers.restore(before.id, before.tasks);
+    pub fn restore(&mut self, rollback: BrokerRollback) {
+        self.brokers.restore(rollback.id, rollback.state);
+        self.handovers.restore(rollback.id, rollback.tasks);
     }
 }
 
-/// The state of a broker.
+/// The state of a broker in the heartbeat state machine, like Kafka's `BrokerControlState`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+enum ControlState {
     Fenced,
     Unfenced,
     ControlledShutdown,
-    /// The process may stop now.
+    /// The broker's process may stop at once.
     ShutdownNow,
 }
 
-impl State {
+impl ControlState {
     const fn is_fenced(self) -> bool {
         matches!(self, Self::Fenced | Self::ShutdownNow)
     }
 }
 
-/// Renews the session of the broker and changes its state.
+/// Handles BrokerHeartbeat: renews the broker's session, and fences it, unfences it or advances its
+/// controlled shutdown.
 ///
 /// # Errors
 /// STALE_BROKER_EPOCH for an unknown broker or another epoch.
@@ -95,78 +97,93 @@ pub(in crate::controller) fn decide(
     let broker = check_epoch(view, id, epoch)?;
     soft.brokers.renew(id, epoch, view.now.instant);
 
-    let registered = view.image.registered_at(id);
-    let caught_up = registered.is_some_and(|it| request.current_metadata_offset >= it.0);
+    // A broker has caught up when it has applied its own registration record.
+    let metadata_offset = request.current_metadata_offset;
+    let registered_at = view.image.registered_at(id);
+    let caught_up = registered_at.is_some_and(|offset| metadata_offset >= offset.0);
     let current = current_state(soft, broker);
-    let offset = request.current_metadata_offset;
     let unfencing = soft.safeguards.decide_heartbeat(view, broker, &request);
     let may_unfence = unfencing == UnfenceDecision::Allow;
     let is_ready = caught_up && may_unfence;
-    let mut next = next_state(view, soft, broker, (current, is_ready), &request);
-    let mut records = soft.safeguards.draft(view);
-    let tasks = &mut soft.handovers;
-    let mut shutdown = None;
+    let mut next = next_state(view, soft, broker, current, is_ready, &request);
     if next != current {
         tracing::info!("Broker {id} changes from {current:?} to {next:?}");
     }
-    // The guard counts a shutdown by its record, which a broker that leads nothing would not get.
-    if next == State::ShutdownNow
+
+    // The shutdown guard counts a shutdown by its record, which a broker that leads nothing would
+    // not get otherwise.
+    let mut records = soft.safeguards.draft(view);
+    if next == ControlState::ShutdownNow
         && broker.is_active()
         && SafeguardPolicy::of(view).shutdown_guard_ms() > 0
     {
         records.push(shutdown_record(broker));
     }
+
+    let handovers = &mut soft.handovers;
+    let mut is_shutdown_done = None;
     // A controlled shutdown without an offset is continued: its task may have been replaced when
     // the session expired.
     if next != current || soft.brokers.shutdown_offset(id) == Some(i64::MAX) {
-        let done = match next {
-            State::Fenced | State::ShutdownNow => tasks.fence(view, broker, &mut records),
-            State::Unfenced => tasks.unfence(view, broker, &mut records),
-            State::ControlledShutdown => tasks.shut_down(view, broker, &mut records),
+        let is_done = match next {
+            ControlState::Fenced | ControlState::ShutdownNow => {
+                handovers.fence(view, broker, &mut records)
+            }
+            ControlState::Unfenced => handovers.unfence(view, broker, &mut records),
+            ControlState::ControlledShutdown => handovers.shut_down(view, broker, &mut records),
         };
-        if next == State::ControlledShutdown {
-            shutdown = Some(done);
-        } else if next.is_fenced() && !done {
-            // A heartbeat after the last step reports the new state.
+        if next == ControlState::ControlledShutdown {
+            is_shutdown_done = Some(is_done);
+        } else if next.is_fenced() && !is_done {
+            // The fencing needs more steps. A heartbeat after the last one reports the new state.
             next = current;
         }
     } else {
-        tasks.cancel_fencing(id);
+        handovers.cancel_fencing(id);
     }
-    soft.brokers.report(id, next.is_fenced(), offset);
-    let after = HeartbeatOutcome {
+
+    soft.brokers.report(id, next.is_fenced(), metadata_offset);
+    let outcome = HeartbeatOutcome {
         is_fenced: next.is_fenced(),
-        is_starting: next == State::Fenced && may_unfence && !request.want_shut_down,
-        is_newly_unfenced: (current, next) == (State::Fenced, State::Unfenced),
+        is_starting: next == ControlState::Fenced && may_unfence && !request.want_shut_down,
+        is_newly_unfenced: (current, next) == (ControlState::Fenced, ControlState::Unfenced),
     };
-    soft.safeguards.on_heartbeat_decided(view, broker, after);
+    soft.safeguards.on_heartbeat_decided(view, broker, outcome);
+
     if metadata_version(view.image).directory_assignment() {
         let offline = &request.offline_log_dirs;
-        tasks.lose_directories(view, broker, offline, &mut records);
+        handovers.lose_directories(view, broker, offline, &mut records);
     }
     if metadata_version(view.image).cordoned_log_dirs() {
-        records.extend(cordon(broker, request.cordoned_log_dirs));
+        records.extend(cordoned_dirs_record(broker, request.cordoned_log_dirs));
     }
-    if let Some(done) = shutdown {
-        let offset = done.then(|| view.last_of(&records).0);
-        let offset = offset.unwrap_or(i64::MAX);
+
+    // The broker may stop once the others have applied the last record of its handover. That offset
+    // is unknown while steps remain.
+    if let Some(is_done) = is_shutdown_done {
+        let offset = if is_done {
+            view.last_of(&records).0
+        } else {
+            i64::MAX
+        };
         soft.brokers.set_shutdown_offset(id, offset);
     }
     if records.iter().any(changes_registration) {
         soft.brokers.reset_offset(id);
     }
+
     let reply = BrokerHeartbeatResponse::default()
         .with_is_caught_up(caught_up)
         .with_is_fenced(next.is_fenced())
-        .with_should_shut_down(next == State::ShutdownNow);
+        .with_should_shut_down(next == ControlState::ShutdownNow);
     Ok(Decision::loose(
         soft.safeguards.finish(view, records),
         Reply::BrokerHeartbeat(reply),
     ))
 }
 
-const fn changes_registration(written: &VersionedRecord) -> bool {
-    matches!(written.record, Record::BrokerRegistrationChange(_))
+const fn changes_registration(versioned: &VersionedRecord) -> bool {
+    matches!(versioned.record, Record::BrokerRegistrationChange(_))
 }
 
 /// Renews the session of a broker whose heartbeat was rejected because of overload.
@@ -182,6 +199,7 @@ pub(in crate::controller) fn renew_session(
             "A heartbeat of broker {id} was not processed in time by this controller, so the \
              controller renewed the session instead of fencing the broker"
         );
+
         soft.brokers.renew(id, epoch, view.now.instant);
         let offset = request.current_metadata_offset;
         soft.brokers.report(id, broker.fenced, offset);
@@ -191,72 +209,84 @@ pub(in crate::controller) fn renew_session(
     }
 }
 
-fn current_state(soft: &SoftState, broker: &Broker) -> State {
+fn current_state(soft: &SoftState, broker: &Broker) -> ControlState {
     if soft.brokers.shutdown_offset(broker.id).is_some() {
-        State::ControlledShutdown
+        ControlState::ControlledShutdown
     } else if broker.fenced {
-        State::Fenced
+        ControlState::Fenced
     } else {
-        State::Unfenced
+        ControlState::Unfenced
     }
 }
 
+/// The state to which a heartbeat moves the broker. `is_ready` says whether it has caught up and
+/// the safeguards allow its unfencing.
 fn next_state(
     view: &View<'_>,
     soft: &mut SoftState,
     broker: &Broker,
-    (current, is_ready): (State, bool),
+    current: ControlState,
+    is_ready: bool,
     request: &BrokerHeartbeatRequest,
-) -> State {
-    let leads = || {
+) -> ControlState {
+    let leads_partitions = || {
         let mut partitions = view.image.partitions_with_leader(broker.id);
         partitions.next().is_some()
     };
-    let mut offline = request.offline_log_dirs.iter();
-    // An earlier controller may have granted the shutdown.
-    let is_new = !broker.in_controlled_shutdown;
+    let has_new_failed_directory = || {
+        request
+            .offline_log_dirs
+            .iter()
+            .any(|directory| broker.directories.contains(directory))
+    };
+
     match current {
-        State::Fenced if request.want_shut_down => State::ShutdownNow,
-        // The next heartbeat unfences it: this one would elect it in its failed directory.
-        State::Fenced if offline.any(|it| broker.directories.contains(it)) => State::Fenced,
-        State::Fenced if !request.want_fence && is_ready => State::Unfenced,
-        State::Fenced => State::Fenced,
-        State::Unfenced => match (request.want_fence, request.want_shut_down) {
-            (true, true) => State::ShutdownNow,
-            (true, false) => State::Fenced,
+        ControlState::Fenced if request.want_shut_down => ControlState::ShutdownNow,
+        // Unfencing it here would elect it in its failed directory, so the next heartbeat does.
+        ControlState::Fenced if has_new_failed_directory() => ControlState::Fenced,
+        ControlState::Fenced if !request.want_fence && is_ready => ControlState::Unfenced,
+        ControlState::Fenced => ControlState::Fenced,
+        ControlState::Unfenced => match (request.want_fence, request.want_shut_down) {
+            (true, true) => ControlState::ShutdownNow,
+            (true, false) => ControlState::Fenced,
             (false, true) => {
-                let decision = if is_new {
+                // An earlier controller may have granted the shutdown already.
+                let is_new_shutdown = !broker.in_controlled_shutdown;
+                let decision = if is_new_shutdown {
                     soft.safeguards.decide_shutdown(view, &soft.brokers, broker)
                 } else {
                     ShutdownDecision::Proceed
                 };
                 match decision {
-                    ShutdownDecision::Wait => State::Unfenced,
-                    ShutdownDecision::Proceed if leads() => State::ControlledShutdown,
-                    ShutdownDecision::Proceed => State::ShutdownNow,
+                    ShutdownDecision::Wait => ControlState::Unfenced,
+                    ShutdownDecision::Proceed if leads_partitions() => {
+                        ControlState::ControlledShutdown
+                    }
+                    ShutdownDecision::Proceed => ControlState::ShutdownNow,
                 }
             }
-            (false, false) => State::Unfenced,
+            (false, false) => ControlState::Unfenced,
         },
-        State::ControlledShutdown => {
+        ControlState::ControlledShutdown => {
             // The other brokers must know the new leaders before this one stops.
             let offset = soft.brokers.shutdown_offset(broker.id).unwrap_or(i64::MAX);
-            if !leads() && offset <= soft.brokers.lowest_active_offset(view.image) {
-                State::ShutdownNow
+            if !leads_partitions() && offset <= soft.brokers.lowest_active_offset(view.image) {
+                ControlState::ShutdownNow
             } else {
-                State::ControlledShutdown
+                ControlState::ControlledShutdown
             }
         }
-        State::ShutdownNow => State::ShutdownNow,
+        ControlState::ShutdownNow => ControlState::ShutdownNow,
     }
 }
 
-/// The change of the cordoned directories. The first list is always a change, even an empty one.
-fn cordon(broker: &Broker, reported: Option<Vec<Uuid>>) -> Option<VersionedRecord> {
+/// The record for a change of the broker's cordoned directories (KIP-1066). The first reported list
+/// always counts as a change, even an empty one.
+fn cordoned_dirs_record(broker: &Broker, reported: Option<Vec<Uuid>>) -> Option<VersionedRecord> {
     let reported = reported?;
-    let set = |list: &[Uuid]| list.iter().copied().collect::<BTreeSet<_>>();
-    let known = broker.cordoned.as_deref().map(set);
-    (known != Some(set(&reported))).then(|| {
+    let as_set = |directories: &[Uuid]| directories.iter().copied().collect::<BTreeSet<_>>();
+    let registered = broker.cordoned.as_deref().map(as_set);
+    (registered != Some(as_set(&reported))).then(|| {
         leaders::registration_change(3, broker.id, broker.epoch, |record| {
             record.cordoned_log_dirs = Some(reported);
         })

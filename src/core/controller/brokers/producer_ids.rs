@@ -9,10 +9,10 @@ use crate::controller::{Decision, Reply, View};
 use crate::records::{ProducerIdsRecord, Record};
 use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId};
 
-/// The size of a block, as in Java.
-const BLOCK: i32 = 1_000;
+/// The number of producer ids in a block, the same as in the Java controller.
+const BLOCK_SIZE: i32 = 1_000;
 
-/// Assigns the next block.
+/// Handles AllocateProducerIds: assigns the next block of producer ids to the broker.
 ///
 /// # Errors
 /// STALE_BROKER_EPOCH; UNKNOWN_SERVER_ERROR when no ids are left.
@@ -20,16 +20,19 @@ pub(in crate::controller) fn decide(
     view: &View<'_>,
     request: &AllocateProducerIdsRequest,
 ) -> Result<Decision, ApiError> {
-    let (id, epoch) = (request.broker_id.0, request.broker_epoch);
+    let id = request.broker_id.0;
+    let epoch = request.broker_epoch;
     check_epoch(view, NodeId(id), BrokerEpoch(epoch))?;
+
     let first = view.image.next_producer_id();
-    let Some(next) = first.checked_add(i64::from(BLOCK)) else {
+    let Some(next) = first.checked_add(i64::from(BLOCK_SIZE)) else {
         return Err(ApiError::new(
             ErrorCode::UnknownServerError,
             "Exhausted all producerIds as the next block's end producerId has exceeded the int64 \
              type limit",
         ));
     };
+
     let record = ProducerIdsRecord {
         broker_id: id,
         broker_epoch: epoch,
@@ -38,7 +41,7 @@ pub(in crate::controller) fn decide(
     };
     let reply = AllocateProducerIdsResponse::default()
         .with_producer_id_start(ProducerId(first))
-        .with_producer_id_len(BLOCK);
+        .with_producer_id_len(BLOCK_SIZE);
     let records = vec![Record::ProducerIds(record).at(0)];
     Ok(Decision::loose(records, Reply::AllocateProducerIds(reply)))
 }

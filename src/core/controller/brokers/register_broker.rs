@@ -1,4 +1,5 @@
-//! BrokerRegistration (KIP-631, KIP-858, KIP-966).
+//! BrokerRegistration (KIP-631, KIP-858, KIP-966): validates a starting broker, removes its
+//! previous incarnation from the ISRs, and gives it a broker epoch.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,10 +33,11 @@ pub(in crate::controller) fn decide(
     let address = listener.map(|first| format!("{}:{}", quote(&first.host), first.port));
     let registering = Registering {
         version,
-        previous_epoch: registered.map(|it| it.epoch),
+        previous_epoch: registered.map(|broker| broker.epoch),
         request,
         position: ScanPosition::default(),
     };
+
     step(view, soft, registering).inspect_err(|error| {
         if let (ErrorCode::DuplicateBrokerRegistration, Some(broker)) = (error.code, registered) {
             soft.safeguards
@@ -50,13 +52,16 @@ impl Registering {
     }
 }
 
-/// Runs one step, and logs a rejection.
+/// Runs one step of a broker's registration. A rejection is logged, and a duplicate registration is
+/// also reported to the sessions and the safeguards.
 pub(in crate::controller) fn step(
     view: &View<'_>,
     soft: &mut SoftState,
     registering: Registering,
 ) -> Result<Decision, ApiError> {
-    let (id, incarnation) = (registering.broker(), registering.request.incarnation_id);
+    let id = registering.broker();
+    let incarnation = registering.request.incarnation_id;
+
     register(view, soft, registering).inspect_err(|error| {
         if error.code == ErrorCode::DuplicateBrokerRegistration {
             soft.brokers.doubt(id);
@@ -71,6 +76,8 @@ pub(in crate::controller) fn step(
     })
 }
 
+/// Validates the request and writes the registration, unless the previous incarnation needs more
+/// steps to leave its ISRs.
 fn register(
     view: &View<'_>,
     soft: &mut SoftState,
@@ -80,34 +87,43 @@ fn register(
     let request = &registering.request;
     let existing = view.image.broker(id);
     check_identity(view, soft, existing, request)?;
-    let same = existing.filter(|it| it.incarnation == request.incarnation_id);
-    if same.is_none() && existing.is_some_and(|it| registering.previous_epoch != Some(it.epoch)) {
-        return Err(duplicate());
+    let same_incarnation = existing.filter(|broker| broker.incarnation == request.incarnation_id);
+    // Another incarnation may have registered since the first step of this request.
+    if same_incarnation.is_none()
+        && existing.is_some_and(|broker| registering.previous_epoch != Some(broker.epoch))
+    {
+        return Err(duplicate_registration());
     }
     if metadata_version(view.image).directory_assignment() {
         check_directories(view, id, request)?;
     }
-    let mut record = registration(view, request)?;
+    let mut record = registration_record(view, request)?;
     check_features(view, request)?;
+
     let mut records = soft.safeguards.draft(view);
-    if let Some(existing) = same {
+    if let Some(existing) = same_incarnation {
+        // The running process repeats or updates its registration, so it keeps its epoch and state.
         record.fenced = existing.fenced;
         record.in_controlled_shutdown = existing.in_controlled_shutdown;
         record.broker_epoch = existing.epoch.0;
     } else {
-        let clean = registering.version >= 3
-            && existing.is_some_and(|it| it.epoch.0 == request.previous_broker_epoch);
-        let (sessions, from) = (&soft.brokers, registering.position);
+        // A broker proves a clean shutdown with the epoch that it stored then (KIP-966).
+        let was_clean_shutdown = registering.version >= 3
+            && existing.is_some_and(|broker| broker.epoch.0 == request.previous_broker_epoch);
         records.extend(soft.safeguards.prepare_registration(
             view,
-            sessions,
+            &soft.brokers,
             id,
-            clean,
+            was_clean_shutdown,
             &request.log_dirs,
         ));
-        let next = match records.len() < view.settings.slice {
-            true => leaders::remove_incarnation(view, id, clean, from, &mut records),
-            false => Some(from),
+
+        // The safeguards' records may have filled this step already.
+        let from = registering.position;
+        let next = if records.len() < view.settings.slice {
+            leaders::remove_incarnation(view, id, was_clean_shutdown, from, &mut records)
+        } else {
+            Some(from)
         };
         if let Some(position) = next {
             registering.position = position;
@@ -120,10 +136,12 @@ fn register(
         }
         record.broker_epoch = view.next_offset.0;
     }
+
     soft.brokers.register(id);
     soft.safeguards.on_registration_decided();
     let epoch = record.broker_epoch;
     tracing::info!("Broker {id} registered with epoch {epoch}");
+
     let version = metadata_version(view.image).register_broker_record_version();
     records.push(Record::RegisterBroker(record).at(version));
     let reply = BrokerRegistrationResponse::default().with_broker_epoch(epoch);
@@ -133,7 +151,7 @@ fn register(
     ))
 }
 
-fn duplicate() -> ApiError {
+fn duplicate_registration() -> ApiError {
     ApiError::new(
         ErrorCode::DuplicateBrokerRegistration,
         "Another broker is registered with that broker id. If the broker was recently restarted \
@@ -141,10 +159,11 @@ fn duplicate() -> ApiError {
     )
 }
 
-fn invalid(message: String) -> ApiError {
+fn invalid_registration(message: String) -> ApiError {
     ApiError::new(ErrorCode::InvalidRegistration, message)
 }
 
+/// Checks that the broker belongs to this cluster, and that no other process holds its id.
 fn check_identity(
     view: &View<'_>,
     soft: &SoftState,
@@ -159,19 +178,23 @@ fn check_identity(
             format!("Expected cluster ID {expected}, but got cluster ID {cluster_id}"),
         ));
     }
-    check_node_id(request.broker_id.0).map_err(invalid)?;
+    check_node_id(request.broker_id.0).map_err(invalid_registration)?;
+
     if let Some(existing) = existing {
-        let (now, session_ms) = (view.now.instant, view.settings.session_timeout_ms);
-        let brokers = &soft.brokers;
-        let has_session = brokers.has_session(existing.id, existing.epoch, now, session_ms);
-        // Java 3.9 does not wait for the session of a fenced broker, and Java 4 does. A broker
+        let session_ms = view.settings.session_timeout_ms;
+        let has_session =
+            soft.brokers
+                .has_session(existing.id, existing.epoch, view.now.instant, session_ms);
+
+        // Kafka 3.9 does not wait for the session of a fenced broker, and Kafka 4 does. A broker
         // stores its epoch only when it has closed its logs.
         let has_stopped = existing.fenced && existing.epoch.0 == request.previous_broker_epoch;
-        let is_free = has_stopped && metadata_version(view.image).is_of_kafka_3();
-        if has_session && !is_free && existing.incarnation != request.incarnation_id {
-            return Err(duplicate());
+        let is_id_free = has_stopped && metadata_version(view.image).is_of_kafka_3();
+        if has_session && !is_id_free && existing.incarnation != request.incarnation_id {
+            return Err(duplicate_registration());
         }
     }
+
     if request.is_migrating_zk_broker {
         return Err(ApiError::new(
             ErrorCode::BrokerIdNotRegistered,
@@ -181,6 +204,8 @@ fn check_identity(
     Ok(())
 }
 
+/// Checks that the broker has log directories, and that their ids are unique in the cluster
+/// (KIP-858).
 fn check_directories(
     view: &View<'_>,
     id: NodeId,
@@ -188,22 +213,38 @@ fn check_directories(
 ) -> Result<(), ApiError> {
     let directories: BTreeSet<Uuid> = request.log_dirs.iter().copied().collect();
     if directories.is_empty() {
-        return Err(invalid("No directories specified in request".to_owned()));
+        return Err(invalid_registration(
+            "No directories specified in request".to_owned(),
+        ));
     }
     if directories.iter().any(|&directory| is_reserved(directory)) {
-        return Err(invalid("Reserved directory ID in request".to_owned()));
+        return Err(invalid_registration(
+            "Reserved directory ID in request".to_owned(),
+        ));
     }
     if directories.len() != request.log_dirs.len() {
-        return Err(invalid("Duplicate directory ID in request".to_owned()));
+        return Err(invalid_registration(
+            "Duplicate directory ID in request".to_owned(),
+        ));
     }
-    let others = view.image.brokers().values().filter(|it| it.id != id);
-    let owners: BTreeMap<Uuid, NodeId> = others
-        .flat_map(|broker| broker.directories.iter().map(|it| (*it, broker.id)))
+
+    let other_brokers = view
+        .image
+        .brokers()
+        .values()
+        .filter(|broker| broker.id != id);
+    let owners: BTreeMap<Uuid, NodeId> = other_brokers
+        .flat_map(|broker| {
+            broker
+                .directories
+                .iter()
+                .map(|directory| (*directory, broker.id))
+        })
         .collect();
     for directory in &request.log_dirs {
         if let Some(owner) = owners.get(directory) {
             let directory = base64url(*directory);
-            return Err(invalid(format!(
+            return Err(invalid_registration(format!(
                 "Broker {owner} is already registered with directory {directory}"
             )));
         }
@@ -211,22 +252,29 @@ fn check_directories(
     Ok(())
 }
 
-/// Every finalized feature must be in the broker's range; for a feature that the broker does not
-/// list the range is 0 to 0.
+/// Checks that the broker supports the finalized level of every feature. For a feature that it does
+/// not list, it supports only level 0.
 fn check_features(view: &View<'_>, request: &BrokerRegistrationRequest) -> Result<(), ApiError> {
-    let finalized = |name: &str| match name {
+    let finalized_level = |name: &str| match name {
         KRAFT_VERSION => view.kraft_version,
         _ => view.image.features().level(name),
     };
     for feature in &request.features {
         let range = (feature.min_supported_version, feature.max_supported_version);
-        check_range(&feature.name, finalized(&feature.name), range)?;
+        check_range(&feature.name, finalized_level(&feature.name), range)?;
     }
-    let is_listed = |name: &str| request.features.iter().any(|it| it.name.as_str() == name);
+
+    let is_listed = |name: &str| {
+        request
+            .features
+            .iter()
+            .any(|feature| feature.name.as_str() == name)
+    };
     if !is_listed(METADATA_VERSION) {
         let message = "Request features do not contain 'metadata.version'";
-        return Err(invalid(message.to_owned()));
+        return Err(invalid_registration(message.to_owned()));
     }
+
     let levels = view.image.features().iter();
     for (name, level) in levels.chain([(KRAFT_VERSION, view.kraft_version)]) {
         if !is_listed(name) {
@@ -249,22 +297,24 @@ fn check_range(name: &str, level: i16, (min, max): (i16, i16)) -> Result<(), Api
     ))
 }
 
-fn registration(
+fn registration_record(
     view: &View<'_>,
     request: &BrokerRegistrationRequest,
 ) -> Result<RegisterBrokerRecord, ApiError> {
     let (endpoints, features) = endpoints_and_features!(request);
-    let has_directories = metadata_version(view.image).directory_assignment();
+    let log_dirs = if metadata_version(view.image).directory_assignment() {
+        request.log_dirs.clone()
+    } else {
+        Vec::new()
+    };
+
     Ok(RegisterBrokerRecord {
         broker_id: request.broker_id.0,
         incarnation_id: request.incarnation_id,
         rack: request.rack.as_ref().map(ToString::to_string),
-        end_points: check_endpoints(&endpoints).map_err(invalid)?,
+        end_points: check_endpoints(&endpoints).map_err(invalid_registration)?,
         features,
-        log_dirs: match has_directories {
-            true => request.log_dirs.clone(),
-            false => Vec::new(),
-        },
+        log_dirs,
         ..RegisterBrokerRecord::default()
     })
 }
@@ -272,7 +322,7 @@ fn registration(
 /// Returns the broker if it is registered with this epoch.
 ///
 /// # Errors
-/// STALE_BROKER_EPOCH.
+/// STALE_BROKER_EPOCH if the broker is not registered, or has another epoch.
 pub(in crate::controller) fn check_epoch<'a>(
     view: &View<'a>,
     id: NodeId,

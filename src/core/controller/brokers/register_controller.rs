@@ -14,19 +14,19 @@ use crate::types::{ApiError, ErrorCode, Uuid};
 
 pub use kafka_protocol::messages::ControllerRegistrationRequest as Registration;
 
-/// The registration of this controller, with a new `incarnation` at every start.
+/// The request with which this controller registers itself. `incarnation` is new at every start.
 #[must_use]
 pub fn own(
     settings: &Settings,
     incarnation: Uuid,
     listeners: Vec<ControllerEndpoint>,
 ) -> Registration {
-    let listener = |it: ControllerEndpoint| {
+    let listener = |endpoint: ControllerEndpoint| {
         Listener::default()
-            .with_name(StrBytes::from_string(it.name))
-            .with_host(StrBytes::from_string(it.host))
-            .with_port(it.port)
-            .with_security_protocol(it.security_protocol)
+            .with_name(StrBytes::from_string(endpoint.name))
+            .with_host(StrBytes::from_string(endpoint.host))
+            .with_port(endpoint.port)
+            .with_security_protocol(endpoint.security_protocol)
     };
     let feature = |(name, (min, max)): (&String, &(i16, i16))| {
         Feature::default()
@@ -34,6 +34,7 @@ pub fn own(
             .with_min_supported_version(*min)
             .with_max_supported_version(*max)
     };
+
     Registration::default()
         .with_controller_id(settings.node_id.0)
         .with_incarnation_id(incarnation)
@@ -41,7 +42,8 @@ pub fn own(
         .with_features(settings.supported_features.iter().map(feature).collect())
 }
 
-/// Writes the registration; it replaces an earlier one.
+/// Handles ControllerRegistration: writes the controller's registration, which replaces an earlier
+/// one.
 ///
 /// # Errors
 /// UNSUPPORTED_VERSION below 3.7-IV0; INVALID_REQUEST for an invalid node id or listener.
@@ -52,10 +54,12 @@ pub(in crate::controller) fn decide(
     if !metadata_version(view.image).controller_registration() {
         return Err(ApiError::new(
             ErrorCode::UnsupportedVersion,
-            // Java writes the reason to its own log only.
+            // The Java controller sends this generic message, and writes the reason only to its
+            // log.
             "The version of API is not supported.",
         ));
     }
+
     let invalid = |message| ApiError::new(ErrorCode::InvalidRequest, message);
     check_node_id(request.controller_id).map_err(invalid)?;
     let (endpoints, features) = endpoints_and_features!(request);
@@ -67,6 +71,7 @@ pub(in crate::controller) fn decide(
         features,
         ..RegisterControllerRecord::default()
     };
+
     let reply = Reply::ControllerRegistration(ControllerRegistrationResponse::default());
     let records = vec![Record::RegisterController(record).at(0)];
     Ok(Decision::atomic(records, reply))

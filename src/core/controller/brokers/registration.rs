@@ -2,21 +2,21 @@
 
 use crate::image::{Endpoint, unique_endpoints};
 
-/// The endpoints and features of a BrokerRegistration or ControllerRegistration request, as records
-/// have them.
+/// Converts the listeners and features of a BrokerRegistration or ControllerRegistration request to
+/// the types that the records use.
 macro_rules! endpoints_and_features {
     ($request:expr) => {{
-        let endpoints = $request.listeners.iter().map(|it| Endpoint {
-            name: it.name.to_string(),
-            host: it.host.to_string(),
-            port: it.port,
-            security_protocol: it.security_protocol,
+        let endpoints = $request.listeners.iter().map(|listener| Endpoint {
+            name: listener.name.to_string(),
+            host: listener.host.to_string(),
+            port: listener.port,
+            security_protocol: listener.security_protocol,
             ..Endpoint::default()
         });
-        let features = $request.features.iter().map(|it| SupportedFeature {
-            name: it.name.to_string(),
-            min_supported_version: it.min_supported_version,
-            max_supported_version: it.max_supported_version,
+        let features = $request.features.iter().map(|feature| SupportedFeature {
+            name: feature.name.to_string(),
+            min_supported_version: feature.min_supported_version,
+            max_supported_version: feature.max_supported_version,
             ..SupportedFeature::default()
         });
         (endpoints.collect::<Vec<_>>(), features.collect::<Vec<_>>())
@@ -24,7 +24,8 @@ macro_rules! endpoints_and_features {
 }
 pub(super) use endpoints_and_features;
 
-/// Rejects a negative node id: -1 means "no broker" in partitions. Java accepts it.
+/// Rejects a negative node id, because -1 means "no broker" in partitions. The Java controller
+/// accepts it.
 pub(super) fn check_node_id(id: i32) -> Result<(), String> {
     if id < 0 {
         return Err(format!("Node id {id} is invalid: it must not be negative"));
@@ -32,8 +33,8 @@ pub(super) fn check_node_id(id: i32) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the [unique endpoints](unique_endpoints), or an error if one of them is invalid. Java
-/// accepts an endpoint without a host or port, and fails on the other faults.
+/// Returns the [unique endpoints](unique_endpoints), or an error if one of them is invalid. The
+/// Java controller accepts an endpoint without a host or port, and fails on the other errors.
 pub(super) fn check_endpoints(endpoints: &[Endpoint]) -> Result<Vec<Endpoint>, String> {
     let unique = unique_endpoints(endpoints).map_err(|invalid| match invalid.name.as_str() {
         "" => "A listener has no name".to_owned(),
@@ -42,6 +43,7 @@ pub(super) fn check_endpoints(endpoints: &[Endpoint]) -> Result<Vec<Endpoint>, S
             format!("Unknown security protocol {protocol} in listener {name}")
         }
     })?;
+
     for Endpoint {
         name, host, port, ..
     } in &unique

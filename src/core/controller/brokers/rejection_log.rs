@@ -5,28 +5,35 @@ use std::collections::BTreeSet;
 
 use crate::types::{ApiError, ErrorCode, Instant, NodeId, OneLine, Uuid};
 
-/// A broker repeats its request several times a second; repetitions are logged once in this time.
+/// The interval in which the same rejection is logged only once. A broker repeats its request
+/// several times a second.
 const INTERVAL_MS: u64 = 60_000;
 
-/// The most lines in one interval: clients choose the ids.
+/// The maximum number of lines in one interval. It is needed because clients choose the broker and
+/// incarnation ids.
 const LINES_MAX: usize = 1_000;
 
-/// The longest reason: it may contain a text of the request.
+/// The length at which the logged reason is truncated, because it may contain text from the
+/// request.
 const REASON_CHARS_MAX: usize = 300;
-/// `format` takes the newest release by default.
-const REMEDY: &str = " Upgrade the broker, or format a new cluster for the broker's release, for \
-                      example with `-r 4.3` (in a container: KRAFTD_FORMAT_OPTIONS=\"-r 4.3\").";
+
+/// The advice for a broker that does not support a finalized feature. `kraftd format` takes the
+/// newest release by default.
+const UNSUPPORTED_VERSION_ADVICE: &str = " Upgrade the broker, or format a new cluster for the \
+    broker's release, for example with `-r 4.3` (in a container: \
+    KRAFTD_FORMAT_OPTIONS=\"-r 4.3\").";
 
 /// The rejections that were logged in the current interval.
 #[derive(Debug, Default)]
 pub(in crate::controller) struct RejectionLog {
     interval_end: Instant,
-    /// Broker, incarnation and error code.
+    /// The broker id, incarnation id and error code of each logged rejection.
     logged: BTreeSet<(NodeId, Uuid, i16)>,
 }
 
 impl RejectionLog {
-    /// The log line for a rejection; `None` for a repetition.
+    /// Records a rejection and returns its log line. Returns `None` for a repetition, or if the
+    /// interval has reached its limit of lines.
     pub(super) fn line(
         &mut self,
         broker: NodeId,
@@ -38,16 +45,22 @@ impl RejectionLog {
             self.interval_end = now.plus_ms(INTERVAL_MS);
             self.logged.clear();
         }
-        let key = (broker, incarnation, error.code.code());
+
         let reason = error.message.as_deref().unwrap_or_default().chars();
         let reason: String = reason.take(REASON_CHARS_MAX).collect();
-        let remedy = match error.code {
-            ErrorCode::UnsupportedVersion => REMEDY,
+        let advice = match error.code {
+            ErrorCode::UnsupportedVersion => UNSUPPORTED_VERSION_ADVICE,
             _ => "",
         };
         let reason = OneLine(&reason);
-        let line = format!("Rejected the registration of broker {broker}: {reason}{remedy}");
-        (self.logged.len() < LINES_MAX && self.logged.insert(key)).then_some(line)
+        let line = format!("Rejected the registration of broker {broker}: {reason}{advice}");
+
+        let key = (broker, incarnation, error.code.code());
+        if self.logged.len() >= LINES_MAX {
+            return None;
+        }
+        let is_new = self.logged.insert(key);
+        is_new.then_some(line)
     }
 }
 

@@ -6,15 +6,17 @@ use crate::controller::View;
 use crate::image::{Broker, Image};
 use crate::types::{BrokerEpoch, Instant, NodeId, Offset};
 
-/// The state that one broker reported.
+/// What the active controller knows about one broker from its heartbeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BrokerState {
-    /// The last metadata offset (inclusive) that it has applied; -1 before its first report.
+    /// The last metadata offset (inclusive) that the broker has applied; -1 before its first
+    /// report.
     metadata_offset: i64,
     /// During a controlled shutdown: the offset that all active brokers must have applied before
     /// this one may stop.
     shutdown_offset: Option<i64>,
-    /// False while its session is only the one that a new controller grants, or is in doubt.
+    /// Whether a heartbeat has confirmed that the broker runs. False while it only has the session
+    /// that a new controller grants, or after another process has tried to register with its id.
     has_reported: bool,
 }
 
@@ -30,9 +32,9 @@ const NO_REPORT: BrokerState = BrokerState {
 /// incarnation does not keep a newer one alive.
 #[derive(Clone, Debug, Default)]
 pub struct Sessions {
-    /// The time of the last heartbeat. The map is bounded: expired entries are removed, and only
-    /// registered brokers get one.
-    contacts: BTreeMap<(NodeId, BrokerEpoch), Instant>,
+    /// The time of each incarnation's last heartbeat. The map is bounded: expired entries are
+    /// removed, and only registered brokers get one.
+    last_heartbeats: BTreeMap<(NodeId, BrokerEpoch), Instant>,
     states: BTreeMap<NodeId, BrokerState>,
 }
 
@@ -53,12 +55,12 @@ impl Sessions {
 
     /// Renews the session of this incarnation.
     pub fn renew(&mut self, id: NodeId, epoch: BrokerEpoch, now: Instant) {
-        self.contacts.insert((id, epoch), now);
+        self.last_heartbeats.insert((id, epoch), now);
     }
 
     /// Ends the session of an incarnation that has crashed.
     pub(super) fn end(&mut self, id: NodeId, epoch: BrokerEpoch) {
-        self.contacts.remove(&(id, epoch));
+        self.last_heartbeats.remove(&(id, epoch));
     }
 
     /// Whether this incarnation has sent a heartbeat within `session_ms`.
@@ -70,34 +72,34 @@ impl Sessions {
         now: Instant,
         session_ms: u64,
     ) -> bool {
-        let contact = self.contacts.get(&(id, epoch));
-        contact.is_some_and(|contact| now.since(*contact) <= session_ms)
+        let last_heartbeat = self.last_heartbeats.get(&(id, epoch));
+        last_heartbeat.is_some_and(|last_heartbeat| now.since(*last_heartbeat) <= session_ms)
     }
 
-    /// Whether this controller has received a heartbeat of the broker within half a session, and
-    /// since then no registration of another process.
+    /// Whether this controller has received a heartbeat of the broker within half a session
+    /// timeout, and no other process has tried to register with its id since then.
     pub(in crate::controller) fn is_present(&self, view: &View<'_>, broker: &Broker) -> bool {
-        let (state, ms) = (
-            self.states.get(&broker.id),
-            view.settings.session_timeout_ms / 2,
-        );
-        state.is_some_and(|it| it.has_reported)
-            && self.has_session(broker.id, broker.epoch, view.now.instant, ms)
+        let state = self.states.get(&broker.id);
+        let half_session_ms = view.settings.session_timeout_ms / 2;
+        state.is_some_and(|state| state.has_reported)
+            && self.has_session(broker.id, broker.epoch, view.now.instant, half_session_ms)
     }
 
-    /// Whether the broker is known here, but its registered process may have ended.
+    /// Whether this controller tracks the broker, but its registered process may have ended.
     pub(in crate::controller) fn is_absent(&self, view: &View<'_>, broker: &Broker) -> bool {
         self.states.contains_key(&broker.id) && !self.is_present(view, broker)
     }
 
-    /// Another process wants the id of this broker, so the registered one has probably crashed.
+    /// Records that another process wants this broker's id, so the registered process has probably
+    /// crashed.
     pub(super) fn doubt(&mut self, id: NodeId) {
         if let Some(state) = self.states.get_mut(&id) {
             state.has_reported = false;
         }
     }
 
-    /// Whether a heartbeat has told this controller the broker's offset. A fencing erases that.
+    /// Whether a heartbeat has told this controller the broker's metadata offset. Fencing the
+    /// broker erases that offset.
     #[must_use]
     pub fn is_heard(&self, id: NodeId) -> bool {
         self.states
@@ -108,30 +110,33 @@ impl Sessions {
     /// The time of the last heartbeat of this registration.
     #[must_use]
     pub fn last_contact(&self, id: NodeId, epoch: BrokerEpoch) -> Option<Instant> {
-        self.contacts.get(&(id, epoch)).copied()
+        self.last_heartbeats.get(&(id, epoch)).copied()
     }
 
-    /// Removes and returns one expired session.
+    /// Removes one expired session, and returns the id and epoch of its broker.
     pub fn take_expired(&mut self, now: Instant, session_ms: u64) -> Option<(NodeId, BrokerEpoch)> {
-        let mut contacts = self.contacts.iter();
-        let expired = contacts.find(|(_, contact)| now.since(**contact) > session_ms);
+        let mut last_heartbeats = self.last_heartbeats.iter();
+        let expired =
+            last_heartbeats.find(|(_, last_heartbeat)| now.since(**last_heartbeat) > session_ms);
         let key = expired.map(|(key, _)| *key)?;
-        self.contacts.remove(&key);
+        self.last_heartbeats.remove(&key);
         Some(key)
     }
 
     /// The earliest time at which a session can expire, including those renewed after `now`.
     #[must_use]
     pub fn next_expiry(&self, now: Instant, session_ms: u64) -> Instant {
-        let oldest = self.contacts.values().copied().min();
+        let oldest = self.last_heartbeats.values().copied().min();
         oldest.unwrap_or(now).min(now).plus_ms(session_ms + 1)
     }
 
-    /// Resets the offsets of a broker that registers. Its heartbeats still show that it runs: the
-    /// registration may be a repeated one, and a new incarnation is fenced until its first one.
+    /// Resets the offsets of a broker that registers. Its earlier heartbeats still count as a sign
+    /// that it runs: the registration may be a repeated one, and a new incarnation is fenced until
+    /// its first heartbeat.
     pub fn register(&mut self, id: NodeId) {
         let state = self.states.entry(id).or_insert(NO_REPORT);
-        (state.metadata_offset, state.shutdown_offset) = (NO_REPORT.metadata_offset, None);
+        state.metadata_offset = NO_REPORT.metadata_offset;
+        state.shutdown_offset = None;
     }
 
     /// Resets the reported offset after a change of the registration, which the broker cannot have
@@ -142,7 +147,7 @@ impl Sessions {
         }
     }
 
-    /// The reported state, for [`Self::restore`].
+    /// A copy of the broker's reported state, for [`Self::restore`].
     pub(super) fn state(&self, id: NodeId) -> Option<BrokerState> {
         self.states.get(&id).copied()
     }
@@ -154,24 +159,27 @@ impl Sessions {
         }
     }
 
-    /// Called when records from offset `next` on could not be written: gives unfenced brokers
-    /// without a session a new one, so that they are fenced later, and resets shutdown offsets that
-    /// will not be reached.
+    /// Called when records from offset `first_unwritten` on could not be written: gives unfenced
+    /// brokers without a session a new one, so that they are fenced later, and resets shutdown
+    /// offsets that will not be reached.
     pub(in crate::controller) fn retry_unwritten(
         &mut self,
         image: &Image,
         now: Instant,
-        next: Offset,
+        first_unwritten: Offset,
     ) {
         let unfenced = image.brokers().iter().filter(|(_, broker)| !broker.fenced);
         for (id, broker) in unfenced {
-            self.contacts.entry((*id, broker.epoch)).or_insert(now);
+            self.last_heartbeats
+                .entry((*id, broker.epoch))
+                .or_insert(now);
         }
-        let offsets = self
+
+        let shutdown_offsets = self
             .states
             .values_mut()
-            .filter_map(|it| it.shutdown_offset.as_mut());
-        for offset in offsets.filter(|offset| **offset >= next.0) {
+            .filter_map(|state| state.shutdown_offset.as_mut());
+        for offset in shutdown_offsets.filter(|offset| **offset >= first_unwritten.0) {
             *offset = i64::MAX;
         }
     }
@@ -184,7 +192,8 @@ impl Sessions {
     /// Stores the offset of a heartbeat, and whether the broker is fenced after it.
     pub fn report(&mut self, id: NodeId, fenced: bool, metadata_offset: i64) {
         let state = self.states.entry(id).or_insert(NO_REPORT);
-        (state.metadata_offset, state.has_reported) = (metadata_offset, true);
+        state.metadata_offset = metadata_offset;
+        state.has_reported = true;
         if fenced {
             state.shutdown_offset = None;
         }
@@ -198,13 +207,14 @@ impl Sessions {
         }
     }
 
-    /// The offset of [`Self::set_shutdown_offset`]; `None` outside of a controlled shutdown.
+    /// The offset that all active brokers must apply before this one may stop, or `None` if it is
+    /// not in controlled shutdown.
     #[must_use]
     pub fn shutdown_offset(&self, id: NodeId) -> Option<i64> {
         self.states.get(&id)?.shutdown_offset
     }
 
-    /// The brokers that have a [`Self::shutdown_offset`], by id.
+    /// The ids of the brokers in controlled shutdown, in ascending order.
     pub fn stopping(&self) -> impl Iterator<Item = NodeId> {
         let states = self.states.iter();
         states.filter_map(|(id, state)| state.shutdown_offset.map(|_| *id))

@@ -4,7 +4,8 @@ use crate::controller::safeguards::CrashSignal;
 use crate::controller::{SoftState, View};
 use crate::records::VersionedRecord;
 
-/// Returns the first records of a fencing, if `signal` completes the evidence of a broker's crash.
+/// Handles a crash signal. If it completes the evidence of a broker's crash, starts to fence the
+/// broker and returns the first records of that fencing.
 pub fn observe(view: &View<'_>, soft: &mut SoftState, signal: CrashSignal) -> Vec<VersionedRecord> {
     let periodic_due = soft.noop_due.min(soft.fencing_due);
     let mut records = soft.safeguards.draft(view);

@@ -13,8 +13,8 @@ use crate::records::rpc::{UnregisterControllerRequest, UnregisterControllerRespo
 use crate::records::{Record, UnregisterBrokerRecord, UnregisterControllerRecord};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
-/// Removes a broker from all in-sync sets and then its registration. Its partitions keep their
-/// replicas on it.
+/// Handles UnregisterBroker: removes the broker from all ISRs, and then removes its registration.
+/// Its partitions keep their replicas on it.
 ///
 /// # Errors
 /// BROKER_ID_NOT_REGISTERED; POLICY_VIOLATION if too many partitions would change.
@@ -35,17 +35,17 @@ pub(in crate::controller) fn broker(
         leaders::leave_all(view, id, start, &mut records)
     };
     let Some(position) = next else {
-        return Ok(remove(view, soft, broker, records));
+        return Ok(remove_registration(view, soft, broker, records));
     };
 
     // Nothing is written before it is known whether there are too many changes.
-    let left = Unregistering {
+    let pending = Unregistering {
         id,
         epoch: broker.epoch,
         phase: Phase::Count(records.len()),
         position,
     };
-    Ok(Decision::unfinished(Vec::new(), done(), left))
+    Ok(Decision::unfinished(Vec::new(), success_reply(), pending))
 }
 
 impl Unregistering {
@@ -54,28 +54,29 @@ impl Unregistering {
     }
 }
 
-/// Runs one step.
+/// Runs the next step of an UnregisterBroker request.
 pub(in crate::controller) fn step(
     view: &View<'_>,
     soft: &mut SoftState,
-    mut left: Unregistering,
+    mut pending: Unregistering,
 ) -> Result<Decision, ApiError> {
-    let id = left.id;
+    let id = pending.id;
     let broker = view.image.broker(id).ok_or_else(|| not_registered(id))?;
-    if broker.epoch != left.epoch {
+    if broker.epoch != pending.epoch {
         // The broker has registered again, which replaces this request.
-        return Ok(Decision::only(done()));
+        return Ok(Decision::only(success_reply()));
     }
+
     let mut records = soft.safeguards.draft(view);
-    let (position, next_phase) = match left.phase {
+    let (position, next_phase) = match pending.phase {
         Phase::Count(count) => {
-            let position = leaders::leave_all(view, id, left.position, &mut records);
+            let position = leaders::leave_all(view, id, pending.position, &mut records);
             let count = count + std::mem::take(&mut records).len();
             // The removal of the registration is one more record.
             if count >= RECORDS_PER_OPERATION_MAX {
                 return Err(too_large());
             }
-            left.phase = Phase::Count(count);
+            pending.phase = Phase::Count(count);
 
             if position.is_none() && soft.safeguards.has_pending_claims(view, id) {
                 (position, Phase::EndWaits)
@@ -85,30 +86,31 @@ pub(in crate::controller) fn step(
         }
         Phase::EndWaits => {
             let safeguards = &mut soft.safeguards;
-            let position = safeguards.end_waits_of_broker(view, id, left.position, &mut records);
+            let position = safeguards.end_waits_of_broker(view, id, pending.position, &mut records);
             (position, Phase::Leave)
         }
         Phase::Leave => {
-            let position = leaders::leave_all(view, id, left.position, &mut records);
+            let position = leaders::leave_all(view, id, pending.position, &mut records);
             (position, Phase::Rest)
         }
-        Phase::Rest => match leaders::leave_in_sync(view, id, left.position, &mut records) {
-            None => return Ok(remove(view, soft, broker, records)),
+        Phase::Rest => match leaders::leave_in_sync(view, id, pending.position, &mut records) {
+            None => return Ok(remove_registration(view, soft, broker, records)),
             position => (position, Phase::Rest),
         },
     };
+
     if position.is_none() {
-        left.phase = next_phase;
+        pending.phase = next_phase;
     }
-    left.position = position.unwrap_or_default();
+    pending.position = position.unwrap_or_default();
     Ok(Decision::unfinished(
         soft.safeguards.finish(view, records),
-        done(),
-        left,
+        success_reply(),
+        pending,
     ))
 }
 
-fn remove(
+fn remove_registration(
     view: &View<'_>,
     soft: &mut SoftState,
     broker: &Broker,
@@ -122,11 +124,12 @@ fn remove(
     };
     records.push(Record::UnregisterBroker(record).at(0));
     tracing::info!("Unregistered broker {id}");
+
     soft.brokers.remove(id);
-    Decision::loose(soft.safeguards.finish(view, records), done())
+    Decision::loose(soft.safeguards.finish(view, records), success_reply())
 }
 
-fn done() -> Reply {
+fn success_reply() -> Reply {
     Reply::UnregisterBroker(UnregisterBrokerResponse::default())
 }
 
@@ -137,8 +140,8 @@ fn not_registered(id: NodeId) -> ApiError {
     )
 }
 
-/// Removes the registration of a controller. A voter keeps it, because it blocks upgrades that the
-/// voter cannot run (KAFKA-20865).
+/// Handles UnregisterController: removes the registration of a controller. A voter must keep its
+/// registration, because that blocks feature upgrades which the voter cannot run (KAFKA-20865).
 ///
 /// # Errors
 /// INVALID_REQUEST for the active controller and for voters; UNSUPPORTED_VERSION below 4.4-IV2;
@@ -172,13 +175,14 @@ pub(in crate::controller) fn controller(
             format!("Controller {id} is a voter: remove it from the quorum first."),
         ));
     }
+
     tracing::info!("Unregistered controller {id}");
     let record = UnregisterControllerRecord {
         controller_id: id.0,
         ..UnregisterControllerRecord::default()
     };
     let reply = UnregisterControllerResponse {
-        // Not null, as in Java.
+        // Like the Java controller, reply with an empty message instead of null.
         error_message: Some(String::new()),
         ..UnregisterControllerResponse::default()
     };
