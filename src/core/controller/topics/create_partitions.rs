@@ -32,28 +32,41 @@ pub(in crate::controller) fn decide(
     bounded_items(request.topics.len())?;
     let topics = request.topics.into_iter();
     let topics = unique_items(topics.map(|topic| (topic.name.clone(), topic)));
+
     let is_allowed =
         |name: &TopicName| view.allows(context, Operation::Alter, Resource::Topic(name));
-    let names = topics.iter().filter(|(_, topic)| topic.is_some());
-    let names = names.map(|(name, _)| name.clone());
-    let denied: BTreeSet<TopicName> = names.filter(|name| !is_allowed(name)).collect();
+    let unique_names = topics
+        .iter()
+        .filter(|(_, topic)| topic.is_some())
+        .map(|(name, _)| name.clone());
+    let denied: BTreeSet<TopicName> = unique_names.filter(|name| !is_allowed(name)).collect();
     let allowed = topics.iter().filter(|(name, _)| !denied.contains(*name));
-    check_total(view, allowed.filter_map(|(_, topic)| topic.as_ref()))?;
-    let strict = mutation_quota::CREATE_PARTITIONS_STRICT;
-    let mut meter = Meter::new(view, &mut soft.mutations, context, version, strict);
-    let (mut records, mut limits) = (Vec::new(), Limits::new(view));
+    check_partition_total(view, allowed.filter_map(|(_, topic)| topic.as_ref()))?;
+
+    let strict_since = mutation_quota::CREATE_PARTITIONS_STRICT;
+    let mut meter = Meter::new(view, &mut soft.mutations, context, version, strict_since);
+    let mut limits = Limits::new(view);
+    let mut records = Vec::new();
     let mut results = Vec::with_capacity(topics.len());
     for (name, topic) in topics {
         let created = match &topic {
-            // As in Java, without a message.
+            // The Java controller sends this error without a message, too.
             Some(_) if denied.contains(&name) => Err(ErrorCode::TopicAuthorizationFailed.into()),
-            Some(topic) => create(view, soft, (&mut meter, &mut limits), topic),
+            Some(topic) => add_partitions(view, soft, &mut meter, &mut limits, topic),
             None => Err(ApiError::new(
                 ErrorCode::InvalidRequest,
                 "Duplicate topic name.",
             )),
         };
-        let (code, message) = error_fields(created.map(|created| records.extend(created)).err());
+        let error = match created {
+            Ok(topic_records) => {
+                records.extend(topic_records);
+                None
+            }
+            Err(error) => Some(error),
+        };
+
+        let (code, message) = error_fields(error);
         results.push(
             CreatePartitionsTopicResult::default()
                 .with_name(name)
@@ -62,6 +75,7 @@ pub(in crate::controller) fn decide(
         );
         bounded(&records)?;
     }
+
     if request.validate_only {
         records.clear();
     }
@@ -71,7 +85,7 @@ pub(in crate::controller) fn decide(
     Ok(Decision::atomic(records, Reply::CreatePartitions(reply)))
 }
 
-/// Whether every topic is a duplicate or forbidden.
+/// Whether every topic in the request is a duplicate, or one that the principal may not alter.
 pub(in crate::controller) fn refuses_all(
     view: &View<'_>,
     context: &Context,
@@ -85,21 +99,22 @@ pub(in crate::controller) fn refuses_all(
             Audit::Nothing,
         )
     };
-    let names = request.topics.iter().map(|it| (it.name.clone(), ()));
+    let names = request.topics.iter().map(|topic| (topic.name.clone(), ()));
     bounded_items(names.len()).is_ok()
         && !unique_items(names)
             .iter()
-            .any(|(name, once)| once.is_some() && allows(name))
+            .any(|(name, unique)| unique.is_some() && allows(name))
 }
 
-/// Rejects the request before any partition is placed: a count can be any 32-bit number.
-fn check_total<'a>(
+/// Limits the number of partitions that the request adds, before any of them is placed: a requested
+/// count can be any 32-bit number.
+fn check_partition_total<'a>(
     view: &View<'_>,
     topics: impl Iterator<Item = &'a CreatePartitionsTopic>,
 ) -> Result<(), ApiError> {
     let additional = |topic: &CreatePartitionsTopic| {
-        let known = view.image.topic_by_name(&topic.name)?.partition_count() as u64;
-        u64::try_from(topic.count).ok()?.checked_sub(known)
+        let current_count = view.image.topic_by_name(&topic.name)?.partition_count() as u64;
+        u64::try_from(topic.count).ok()?.checked_sub(current_count)
     };
     if topics.filter_map(additional).sum::<u64>() > RECORDS_PER_OPERATION_MAX as u64 {
         return Err(ApiError::new(
@@ -110,27 +125,30 @@ fn check_total<'a>(
     Ok(())
 }
 
-fn create(
+/// Validates the request for one topic, and returns the records of its added partitions.
+fn add_partitions(
     view: &View<'_>,
     soft: &mut SoftState,
-    (meter, limits): (&mut Meter, &mut Limits<'_>),
+    meter: &mut Meter,
+    limits: &mut Limits<'_>,
     requested: &CreatePartitionsTopic,
 ) -> Result<Vec<VersionedRecord>, ApiError> {
     let topic = view.image.topic_by_name(&requested.name);
     let topic = topic.ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    let known = i32::try_from(topic.partition_count()).unwrap_or(i32::MAX);
+    let current_count = i32::try_from(topic.partition_count()).unwrap_or(i32::MAX);
     let invalid = |message| Err(ApiError::new(ErrorCode::InvalidPartitions, message));
-    if requested.count == known {
-        return invalid(format!("Topic already has {known} partition(s)."));
+    if requested.count == current_count {
+        return invalid(format!("Topic already has {current_count} partition(s)."));
     }
-    if requested.count < known {
+    if requested.count < current_count {
         return invalid(format!(
-            "The topic {} currently has {known} partition(s); {} would not be an increase.",
+            "The topic {} currently has {current_count} partition(s); {} would not be an increase.",
             requested.name.as_str(),
             requested.count
         ));
     }
-    let additional = (requested.count - known).unsigned_abs() as usize;
+
+    let additional = (requested.count - current_count).unsigned_abs() as usize;
     if let Some(assignments) = &requested.assignments
         && assignments.len() != additional
     {
@@ -143,7 +161,9 @@ fn create(
             ),
         ));
     }
+
     meter.charge(view, &mut soft.mutations, additional)?;
+
     // New partitions get the replication factor of the first one.
     let Some(first) = topic.partition(PartitionId(0)) else {
         return Err(ApiError::new(
@@ -154,34 +174,47 @@ fn create(
             ),
         ));
     };
-    let factor = first.replicas().len();
+    let replication_factor = first.replicas().len();
     let partitions: Vec<NewPartition> = match &requested.assignments {
         Some(assignments) => {
-            let assignments = (known..).zip(assignments);
+            let assignments = (current_count..).zip(assignments);
             let partitions = assignments.map(|(index, assignment)| {
-                new_partitions::assign(view.image, index, &assignment.broker_ids, Some(factor))
+                new_partitions::assign(
+                    view.image,
+                    index,
+                    &assignment.broker_ids,
+                    Some(replication_factor),
+                )
             });
             partitions.collect::<Result<_, _>>()?
         }
-        None => place(view, soft, topic, additional, factor)?,
+        None => place_added_partitions(view, soft, topic, additional, replication_factor)?,
     };
-    limits.add(topic.name(), partitions.iter().map(|it| &it.replicas[..]))?;
-    let partitions = (known..).zip(partitions);
-    let record = |(index, new): (i32, NewPartition)| new.record(view.image, topic.id(), index);
+
+    limits.add(
+        topic.name(),
+        partitions.iter().map(|partition| &partition.replicas[..]),
+    )?;
+    let partitions = (current_count..).zip(partitions);
+    let record =
+        |(index, partition): (i32, NewPartition)| partition.record(view.image, topic.id(), index);
     Ok(partitions.map(record).collect())
 }
 
-fn place(
+fn place_added_partitions(
     view: &View<'_>,
     soft: &mut SoftState,
     topic: TopicRef<'_>,
     additional: usize,
-    factor: usize,
+    replication_factor: usize,
 ) -> Result<Vec<NewPartition>, ApiError> {
-    let message = match new_partitions::place(view, soft, Some(topic), additional, factor) {
-        Ok(Some(partitions)) => return Ok(partitions),
-        Err(error) => error.to_string(),
-        Ok(None) => format!("Unable to replicate the partition {factor} time(s): {ALL_FENCED}"),
-    };
+    let message =
+        match new_partitions::place(view, soft, Some(topic), additional, replication_factor) {
+            Ok(Some(partitions)) => return Ok(partitions),
+            Err(error) => error.to_string(),
+            Ok(None) => format!(
+                "Unable to replicate the partition {replication_factor} time(s): {ALL_FENCED}"
+            ),
+        };
     Err(ApiError::new(ErrorCode::InvalidReplicationFactor, message))
 }

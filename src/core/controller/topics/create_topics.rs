@@ -36,35 +36,41 @@ pub(in crate::controller) fn decide(
     request: CreateTopicsRequest,
 ) -> Result<Decision, ApiError> {
     if request.topics.len() > RECORDS_PER_OPERATION_MAX {
-        return Err(too_many());
+        return Err(too_many_partitions());
     }
-    let strict = mutation_quota::CREATE_TOPICS_STRICT;
-    let mut meter = Meter::new(view, &mut soft.mutations, context, version, strict);
-    let (mut topics, mut rejected) = split(request.topics);
+
+    let strict_since = mutation_quota::CREATE_TOPICS_STRICT;
+    let mut meter = Meter::new(view, &mut soft.mutations, context, version, strict_since);
+    let (mut topics, mut rejected) = reject_invalid_names(request.topics);
     keep_authorized(view, context, &mut topics, &mut rejected);
     check_partition_total(view, &topics)?;
-    let (mut records, mut limits) = (Vec::new(), Limits::new(view));
+
+    let mut limits = Limits::new(view);
+    let mut records = Vec::new();
     let mut results = Vec::with_capacity(topics.len() + rejected.len());
     for topic in topics {
-        let created = create(view, soft, context, (&mut meter, &mut limits), &topic);
+        let created = create_topic(view, soft, context, &mut meter, &mut limits, &topic);
         results.push(match created {
-            Ok((created, result)) => {
-                records.extend(created);
+            Ok((topic_records, result)) => {
+                records.extend(topic_records);
                 result
             }
             Err(error) => {
-                // Brokers create internal topics, and no user sees the response.
+                // The reason is logged because no user sees the response when a broker creates an
+                // internal topic.
                 if error.code != ErrorCode::TopicAlreadyExists {
-                    let (name, why) = (quote(&topic.name), error.to_string());
-                    tracing::info!("Refused the new topic {name}: {}", OneLine(&why));
+                    let name = quote(&topic.name);
+                    let reason = error.to_string();
+                    tracing::info!("Refused the new topic {name}: {}", OneLine(&reason));
                 }
-                failed(topic.name, error)
+                error_result(topic.name, error)
             }
         });
         bounded(&records)?;
     }
+
     let rejected = rejected.into_iter();
-    results.extend(rejected.map(|(name, error)| failed(name, error)));
+    results.extend(rejected.map(|(name, error)| error_result(name, error)));
     if request.validate_only {
         records.clear();
     }
@@ -75,12 +81,14 @@ pub(in crate::controller) fn decide(
 }
 
 /// Topics that were rejected before their content was checked.
-type Rejected = Vec<(TopicName, ApiError)>;
+type RejectedTopics = Vec<(TopicName, ApiError)>;
 
-/// Rejects duplicate names and the metadata topic, as the API layer of Java does.
-fn split(topics: Vec<CreatableTopic>) -> (Vec<CreatableTopic>, Rejected) {
+/// Rejects duplicate names and the metadata topic, as Kafka's `ControllerApis` does. Returns the
+/// remaining topics and the rejected ones.
+fn reject_invalid_names(topics: Vec<CreatableTopic>) -> (Vec<CreatableTopic>, RejectedTopics) {
     let topics = topics.into_iter();
-    let (mut kept, mut rejected) = (Vec::new(), Vec::new());
+    let mut kept = Vec::new();
+    let mut rejected = Vec::new();
     for (name, topic) in unique_items(topics.map(|topic| (topic.name.clone(), topic))) {
         let message = match topic {
             None => "Duplicate topic name.",
@@ -97,17 +105,18 @@ fn split(topics: Vec<CreatableTopic>) -> (Vec<CreatableTopic>, Rejected) {
     (kept, rejected)
 }
 
-/// Rejects topics that the principal may not create.
+/// Moves the topics that the principal may not create from `topics` to `rejected`.
 fn keep_authorized(
     view: &View<'_>,
     context: &Context,
     topics: &mut Vec<CreatableTopic>,
-    rejected: &mut Rejected,
+    rejected: &mut RejectedTopics,
 ) {
     let create = authorize::Operation::Create;
     if view.allows_with(context, create, Resource::Cluster, Audit::Allowed) {
         return;
     }
+
     topics.retain(|topic| {
         let is_allowed = view.allows(context, create, Resource::Topic(&topic.name));
         if !is_allowed {
@@ -119,24 +128,30 @@ fn keep_authorized(
     });
 }
 
-/// Whether every topic is a duplicate, internal or forbidden.
+/// Whether every topic in the request is a duplicate, the metadata topic, or one that the principal
+/// may not create.
 pub(in crate::controller) fn refuses_all(
     view: &View<'_>,
     context: &Context,
     request: &CreateTopicsRequest,
 ) -> bool {
+    if request.topics.len() > RECORDS_PER_OPERATION_MAX {
+        return false;
+    }
+
     let create = authorize::Operation::Create;
-    let allows = |it: Resource<'_>| view.allows_with(context, create, it, Audit::Nothing);
+    let allows =
+        |resource: Resource<'_>| view.allows_with(context, create, resource, Audit::Nothing);
     let is_allowed =
-        |it: &CreatableTopic| allows(Resource::Cluster) || allows(Resource::Topic(&it.name));
-    request.topics.len() <= RECORDS_PER_OPERATION_MAX
-        && !split(request.topics.clone()).0.iter().any(is_allowed)
+        |topic: &CreatableTopic| allows(Resource::Cluster) || allows(Resource::Topic(&topic.name));
+    let (valid_topics, _) = reject_invalid_names(request.topics.clone());
+    !valid_topics.iter().any(is_allowed)
 }
 
-/// Limits the partitions of the request, before any is placed. The sum of 32-bit counts needs 64
-/// bits.
+/// Limits the number of partitions in the request, before any of them is placed. The sum of 32-bit
+/// counts needs 64 bits.
 fn check_partition_total(view: &View<'_>, topics: &[CreatableTopic]) -> Result<(), ApiError> {
-    let count = |topic: &CreatableTopic| {
+    let partition_count = |topic: &CreatableTopic| {
         if !topic.assignments.is_empty() {
             topic.assignments.len() as u64
         } else if topic.num_partitions == -1 {
@@ -145,24 +160,26 @@ fn check_partition_total(view: &View<'_>, topics: &[CreatableTopic]) -> Result<(
             u64::try_from(topic.num_partitions).unwrap_or(0)
         }
     };
-    if topics.iter().map(count).sum::<u64>() > RECORDS_PER_OPERATION_MAX as u64 {
-        return Err(too_many());
+    if topics.iter().map(partition_count).sum::<u64>() > RECORDS_PER_OPERATION_MAX as u64 {
+        return Err(too_many_partitions());
     }
     Ok(())
 }
 
-fn too_many() -> ApiError {
+fn too_many_partitions() -> ApiError {
     ApiError::new(
         ErrorCode::PolicyViolation,
         "Excessively large number of partitions per request.",
     )
 }
 
-fn create(
+/// Validates one topic and places its partitions. Returns its records and its result.
+fn create_topic(
     view: &View<'_>,
     soft: &mut SoftState,
     context: &Context,
-    (meter, limits): (&mut Meter, &mut Limits<'_>),
+    meter: &mut Meter,
+    limits: &mut Limits<'_>,
     topic: &CreatableTopic,
 ) -> Result<(Vec<VersionedRecord>, CreatableTopicResult), ApiError> {
     let name = topic.name.as_str();
@@ -170,39 +187,50 @@ fn create(
     let configs = config_values(topic)?;
     let config_records = config_records(view, context, name, &configs)?;
     let partitions = if topic.assignments.is_empty() {
-        automatic(view, soft, topic)?
+        place_automatically(view, soft, topic)?
     } else {
-        manual(view, topic)?
+        place_manually(view, topic)?
     };
-    let factor = partitions.first().map_or(0, |it| it.replicas.len());
+
+    let replication_factor = partitions
+        .first()
+        .map_or(0, |partition| partition.replicas.len());
     let policies = &view.settings.policies;
-    policies.check_new_topic(name, partitions.len(), factor)?;
-    limits.add(name, partitions.iter().map(|it| &it.replicas[..]))?;
+    policies.check_new_topic(name, partitions.len(), replication_factor)?;
+    limits.add(
+        name,
+        partitions.iter().map(|partition| &partition.replicas[..]),
+    )?;
     meter.charge(view, &mut soft.mutations, partitions.len())?;
+
     let topic_id = soft.rng.uuid();
     let mut result = CreatableTopicResult::default()
         .with_name(topic.name.clone())
         .with_topic_id(topic_id)
         .with_error_message(None);
+
+    // Only a principal that may describe the topic's configs gets them, and the topic's size.
     let describe = authorize::Operation::DescribeConfigs;
     if view.allows_with(context, describe, Resource::Topic(name), Audit::Allowed) {
         result.num_partitions = i32::try_from(partitions.len()).unwrap_or(i32::MAX);
-        result.replication_factor = i16::try_from(factor).unwrap_or(i16::MAX);
+        result.replication_factor = i16::try_from(replication_factor).unwrap_or(i16::MAX);
         result.configs = Some(soft.topic_configs.describe(view, &configs));
     } else {
         result.topic_config_error_code = ErrorCode::TopicAuthorizationFailed.code();
     }
+
     let record = TopicRecord {
         name: name.to_owned(),
         topic_id,
         ..TopicRecord::default()
     };
-    // A snapshot of Java's controller can have the settings of a deleted topic.
+    // A snapshot of the Java controller can have the configs of a deleted topic with this name.
     let mut records = Vec::from_iter(leftovers::removals(view.image, name));
     records.push(Record::Topic(record).at(0));
     records.extend(config_records);
     let partitions = (0..).zip(partitions);
-    records.extend(partitions.map(|(index, new)| new.record(view.image, topic_id, index)));
+    records
+        .extend(partitions.map(|(index, partition)| partition.record(view.image, topic_id, index)));
     Ok((records, result))
 }
 
@@ -213,6 +241,8 @@ fn check_name(view: &View<'_>, name: &str) -> Result<(), ApiError> {
             format!("Topic '{name}' already exists."),
         ));
     }
+
+    // Names that differ only in '.' and '_' collide, because they give the same metric names.
     let invalid = |message| ApiError::new(ErrorCode::InvalidTopicException, message);
     if let Some(other) = view.image.colliding_topics(name).first() {
         return Err(invalid(format!(
@@ -222,26 +252,28 @@ fn check_name(view: &View<'_>, name: &str) -> Result<(), ApiError> {
     topic_names::check(name)
 }
 
-/// The configurations of the topic; as in Java, the last value of a key counts.
+/// The configs of the new topic. As in the Java controller, the last value of a repeated config
+/// counts.
 fn config_values(topic: &CreatableTopic) -> Result<BTreeMap<&str, &str>, ApiError> {
     let mut values = BTreeMap::new();
-    let mut nulls = Vec::new();
+    let mut null_configs = Vec::new();
     for config in &topic.configs {
         match &config.value {
             Some(value) => {
                 values.insert(config.name.as_str(), value.as_str());
             }
-            None => nulls.push(config.name.as_str()),
+            None => null_configs.push(config.name.as_str()),
         }
     }
-    if nulls.is_empty() {
+
+    if null_configs.is_empty() {
         return Ok(values);
     }
     Err(ApiError::new(
         ErrorCode::InvalidConfig,
         format!(
             "Null value not supported for topic configs: {}",
-            nulls.join(",")
+            null_configs.join(",")
         ),
     ))
 }
@@ -255,6 +287,7 @@ fn config_records(
     if configs.is_empty() {
         return Ok(Vec::new());
     }
+
     let resource = ConfigResource::topic(name);
     let operations = configs
         .iter()
@@ -264,8 +297,9 @@ fn config_records(
     incremental::alter_and_clear_elr(view, context, subject, &operations)
 }
 
-/// Partitions with automatic placement. The order of the checks is Java's.
-fn automatic(
+/// Creates the partitions of a topic without a manual assignment. The checks have the Java
+/// controller's order, so that an invalid request gets the same error.
+fn place_automatically(
     view: &View<'_>,
     soft: &mut SoftState,
     topic: &CreatableTopic,
@@ -282,33 +316,35 @@ fn automatic(
             "Number of partitions was set to an invalid non-positive value.",
         ));
     }
-    let count = match topic.num_partitions {
+
+    let partition_count = match topic.num_partitions {
         -1 => view.settings.num_partitions,
-        count => count,
+        partition_count => partition_count,
     };
-    let factor = match topic.replication_factor {
+    let replication_factor = match topic.replication_factor {
         -1 => view.settings.default_replication_factor,
-        factor => factor,
+        replication_factor => replication_factor,
     };
-    let failed = |reason: &dyn fmt::Display| {
+
+    let placement_error = |reason: &dyn fmt::Display| {
         ApiError::new(
             ErrorCode::InvalidReplicationFactor,
-            format!("Unable to replicate the partition {factor} time(s): {reason}"),
+            format!("Unable to replicate the partition {replication_factor} time(s): {reason}"),
         )
     };
-    let count = count.try_into().unwrap_or(0);
-    let replicas = factor.try_into().unwrap_or(0);
-    new_partitions::place(view, soft, None, count, replicas)
-        .map_err(|error| failed(&error))?
-        .ok_or_else(|| failed(&ALL_FENCED))
+    let partition_count = partition_count.try_into().unwrap_or(0);
+    let replica_count = replication_factor.try_into().unwrap_or(0);
+    new_partitions::place(view, soft, None, partition_count, replica_count)
+        .map_err(|error| placement_error(&error))?
+        .ok_or_else(|| placement_error(&ALL_FENCED))
 }
 
-/// Partitions with a manual assignment, in order of their indexes.
-fn manual(view: &View<'_>, topic: &CreatableTopic) -> Result<Vec<NewPartition>, ApiError> {
-    let invalid = |what| {
+/// Creates the partitions of a topic with a manual assignment, in order of their indexes.
+fn place_manually(view: &View<'_>, topic: &CreatableTopic) -> Result<Vec<NewPartition>, ApiError> {
+    let invalid = |field| {
         ApiError::new(
             ErrorCode::InvalidRequest,
-            format!("A manual partition assignment was specified, but {what} was not set to -1."),
+            format!("A manual partition assignment was specified, but {field} was not set to -1."),
         )
     };
     if topic.replication_factor != -1 {
@@ -317,6 +353,7 @@ fn manual(view: &View<'_>, topic: &CreatableTopic) -> Result<Vec<NewPartition>, 
     if topic.num_partitions != -1 {
         return Err(invalid("numPartitions"));
     }
+
     let partitions = manual_partitions(view, &topic.assignments)?;
     Ok(partitions.into_values().collect())
 }
@@ -326,24 +363,25 @@ fn manual_partitions(
     assignments: &[CreatableReplicaAssignment],
 ) -> Result<BTreeMap<i32, NewPartition>, AssignmentError> {
     let mut partitions = BTreeMap::new();
-    let mut expected = None;
+    let mut expected_replicas = None;
     for assignment in assignments {
         let index = assignment.partition_index;
         if partitions.contains_key(&index) {
             return Err(AssignmentError::DuplicatePartition { partition: index });
         }
         let brokers = &assignment.broker_ids;
-        let partition = new_partitions::assign(view.image, index, brokers, expected)?;
-        expected = Some(brokers.len());
+        let partition = new_partitions::assign(view.image, index, brokers, expected_replicas)?;
+        expected_replicas = Some(brokers.len());
         partitions.insert(index, partition);
     }
+
     if !partitions.keys().copied().eq(0..partitions.len() as i32) {
         return Err(AssignmentError::NotConsecutive);
     }
     Ok(partitions)
 }
 
-fn failed(name: TopicName, error: ApiError) -> CreatableTopicResult {
+fn error_result(name: TopicName, error: ApiError) -> CreatableTopicResult {
     let (code, message) = error_fields(Some(error));
     CreatableTopicResult::default()
         .with_name(name)

@@ -17,17 +17,18 @@ use crate::controller::{
 use crate::records::{Record, RemoveTopicRecord, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, Uuid};
 
-/// The first version with the error code for disabled deletion.
-const VERSION_OF_DISABLED_CODE: i16 = 3;
+/// The first version of DeleteTopics that has the error TOPIC_DELETION_DISABLED.
+const FIRST_VERSION_WITH_DISABLED_ERROR: i16 = 3;
 
 /// Handles DeleteTopics v1 to v6.
 ///
 /// Names and ids are looked up in the committed image, which clients have seen. Then the topics are
 /// deleted from the working image, in which they may not exist any more.
 ///
-/// The removals of the topics come first, and always fit into one batch. Those of their settings
-/// follow, perhaps in further batches, so a failover in between leaves no live topic without its
-/// settings. They must not wait for a later step, in which the name could have a new topic.
+/// The records that remove the topics come first, and always fit into one batch. Those that remove
+/// their configs follow, perhaps in further batches, so a failover in between leaves no live topic
+/// without its configs. They must not wait for a later step, in which the name could have a new
+/// topic.
 ///
 /// # Errors
 /// If deletion is disabled or the request is too large.
@@ -39,7 +40,7 @@ pub(in crate::controller) fn decide(
     request: &DeleteTopicsRequest,
 ) -> Result<Decision, ApiError> {
     if !view.settings.delete_topic_enable {
-        let (code, message) = if version < VERSION_OF_DISABLED_CODE {
+        let (code, message) = if version < FIRST_VERSION_WITH_DISABLED_ERROR {
             let message = "This version does not support topic deletion.";
             (ErrorCode::InvalidRequest, message)
         } else {
@@ -49,25 +50,33 @@ pub(in crate::controller) fn decide(
         return Err(ApiError::new(code, message));
     }
     bounded_items(request.topics.len() + request.topic_names.len())?;
+
     let mut results = Vec::new();
-    let requested = Requested::read(request, &mut results);
-    let names = resolve(view, context, requested, &mut results);
-    let (mut records, mut settings) = (Vec::with_capacity(names.len()), Vec::new());
-    let strict = mutation_quota::DELETE_TOPICS_STRICT;
-    let mut meter = Meter::new(view, &mut soft.mutations, context, version, strict);
+    let requested = RequestedTopics::read(request, &mut results);
+    let names = resolve_topics(view, context, requested, &mut results);
+
+    let mut records = Vec::with_capacity(names.len());
+    let mut config_removals = Vec::new();
+    let strict_since = mutation_quota::DELETE_TOPICS_STRICT;
+    let mut meter = Meter::new(view, &mut soft.mutations, context, version, strict_since);
     let protected = Protected::new(view);
     for (id, name) in names {
-        let deleted = protected
+        let removal = protected
             .check(&name)
-            .and_then(|()| delete(view, soft, &mut meter, id));
-        let error = deleted.map(|record| records.push(record)).err();
-        if error.is_none() {
-            settings.extend(leftovers::removals(view.image, &name));
-        }
-        results.push(result(Some(name), id, error));
+            .and_then(|()| delete_topic(view, soft, &mut meter, id));
+        let error = match removal {
+            Ok(record) => {
+                records.push(record);
+                config_removals.extend(leftovers::removals(view.image, &name));
+                None
+            }
+            Err(error) => Some(error),
+        };
+        results.push(topic_result(Some(name), id, error));
     }
     bounded(&records)?;
-    records.append(&mut settings);
+    records.append(&mut config_removals);
+
     // The request order would reveal which name belongs to an id that the client may not describe.
     soft.rng.shuffle(&mut results);
     let reply = DeleteTopicsResponse::default()
@@ -76,16 +85,16 @@ pub(in crate::controller) fn decide(
     Ok(Decision::loose(records, Reply::DeleteTopics(reply)))
 }
 
-/// Whether deletion is disabled, or every item is invalid. Java looks the topics up in its queue
-/// before it checks their ACLs.
+/// Whether deletion is disabled, or every item of the request is invalid. ACLs do not count here:
+/// the Java controller looks the topics up in its queue before it checks their ACLs.
 pub(in crate::controller) fn refuses_all(view: &View<'_>, request: &DeleteTopicsRequest) -> bool {
-    let is_empty = |it: Requested| it.names.is_empty() && it.ids.is_empty();
+    let is_empty = |topics: RequestedTopics| topics.names.is_empty() && topics.ids.is_empty();
     !view.settings.delete_topic_enable
         || (bounded_items(request.topics.len() + request.topic_names.len()).is_ok()
-            && is_empty(Requested::read(request, &mut Vec::new())))
+            && is_empty(RequestedTopics::read(request, &mut Vec::new())))
 }
 
-fn delete(
+fn delete_topic(
     view: &View<'_>,
     soft: &mut SoftState,
     meter: &mut Meter,
@@ -100,15 +109,15 @@ fn delete(
     Ok(Record::RemoveTopic(record).at(0))
 }
 
-/// The topics that the request names once.
-struct Requested {
+/// The valid topic names and ids of a DeleteTopics request, each of which occurs only once.
+struct RequestedTopics {
     names: Vec<TopicName>,
     ids: Vec<Uuid>,
-    /// Ids that occur several times: a name of such a topic is a duplicate, too.
-    duplicates: BTreeSet<Uuid>,
+    /// The ids that occur several times. The name of such a topic counts as a duplicate, too.
+    duplicate_ids: BTreeSet<Uuid>,
 }
 
-impl Requested {
+impl RequestedTopics {
     /// Reads the request and adds the errors of invalid items to `results`.
     fn read(request: &DeleteTopicsRequest, results: &mut Vec<DeletableTopicResult>) -> Self {
         let invalid = |message| Some(ApiError::new(ErrorCode::InvalidRequest, message));
@@ -118,90 +127,98 @@ impl Requested {
             match (&topic.name, topic.topic_id) {
                 (None, id) if id.is_nil() => {
                     let error = invalid("Neither topic name nor id were specified.");
-                    results.push(result(None, id, error));
+                    results.push(topic_result(None, id, error));
                 }
                 (None, id) => ids.push(id),
                 (Some(name), id) if id.is_nil() => names.push(name.clone()),
                 (Some(name), id) => {
                     let error = invalid("You may not specify both topic name and topic id.");
-                    results.push(result(Some(name.clone()), id, error));
+                    results.push(topic_result(Some(name.clone()), id, error));
                 }
             }
         }
-        let (names, duplicate_names) = split(names);
+
+        let (names, duplicate_names) = split_duplicates(names);
         for name in duplicate_names {
             let error = invalid("Duplicate topic name.");
-            results.push(result(Some(name), Uuid::nil(), error));
+            results.push(topic_result(Some(name), Uuid::nil(), error));
         }
-        let (ids, duplicates) = split(ids);
-        for id in &duplicates {
-            results.push(result(None, *id, invalid("Duplicate topic id.")));
+        let (ids, duplicate_ids) = split_duplicates(ids);
+        for id in &duplicate_ids {
+            results.push(topic_result(None, *id, invalid("Duplicate topic id.")));
         }
+
         Self {
             names,
             ids,
-            duplicates: duplicates.into_iter().collect(),
+            duplicate_ids: duplicate_ids.into_iter().collect(),
         }
     }
 }
 
-/// The keys that occur once, and those that occur more often.
-fn split<K: Clone + Eq + Hash>(keys: Vec<K>) -> (Vec<K>, Vec<K>) {
+/// Splits `keys` into those that occur once, and those that occur more often.
+fn split_duplicates<K: Clone + Eq + Hash>(keys: Vec<K>) -> (Vec<K>, Vec<K>) {
     let keys = unique_items(keys.into_iter().map(|key| (key, ())));
     let (unique, duplicates): (Vec<_>, Vec<_>) =
-        keys.into_iter().partition(|(_, once)| once.is_some());
+        keys.into_iter().partition(|(_, entry)| entry.is_some());
     let keys = |entries: Vec<(K, Option<()>)>| entries.into_iter().map(|(key, _)| key).collect();
     (keys(unique), keys(duplicates))
 }
 
-/// The topics to delete; adds the errors of unknown and unauthorized ones to `results`.
-fn resolve(
+/// Returns the id and name of each topic to delete. Adds the errors of unknown and unauthorized
+/// topics to `results`.
+fn resolve_topics(
     view: &View<'_>,
     context: &Context,
-    requested: Requested,
+    requested: RequestedTopics,
     results: &mut Vec<DeletableTopicResult>,
 ) -> BTreeMap<Uuid, TopicName> {
     let mut names = BTreeMap::new();
-    let rights = Rights::of(view, context);
+    let permissions = TopicPermissions::of(view, context);
     let denied = || Some(authorize::denied(ErrorCode::TopicAuthorizationFailed));
+
     for id in requested.ids {
         match view.committed.topic_by_id(id) {
             Some(topic) => {
                 let name = TopicName(text(topic.name()));
-                if rights.delete(&name) {
+                if permissions.may_delete(&name) {
                     names.insert(id, name);
                 } else {
-                    let name = rights.describe(&name).then_some(name);
-                    results.push(result(name, id, denied()));
+                    // The response reveals the name only to a principal that may describe the
+                    // topic.
+                    let name = permissions.may_describe(&name).then_some(name);
+                    results.push(topic_result(name, id, denied()));
                 }
             }
-            None => results.push(result(None, id, Some(unknown_id()))),
+            None => results.push(topic_result(None, id, Some(unknown_id()))),
         }
     }
-    let mut duplicates = requested.duplicates;
+
+    let mut duplicate_ids = requested.duplicate_ids;
     for name in requested.names {
         // The response must not reveal whether the topic exists.
-        if !rights.describe(&name) {
-            results.push(result(Some(name), Uuid::nil(), denied()));
+        if !permissions.may_describe(&name) {
+            results.push(topic_result(Some(name), Uuid::nil(), denied()));
             continue;
         }
         let Some(topic) = view.committed.topic_by_name(&name) else {
             let message = "This server does not host this topic-partition.";
             let error = ApiError::new(ErrorCode::UnknownTopicOrPartition, message);
-            results.push(result(Some(name), Uuid::nil(), Some(error)));
+            results.push(topic_result(Some(name), Uuid::nil(), Some(error)));
             continue;
         };
+
         let id = topic.id();
-        if !rights.delete(&name) {
-            results.push(result(Some(name), Uuid::nil(), denied()));
+        if !permissions.may_delete(&name) {
+            results.push(topic_result(Some(name), Uuid::nil(), denied()));
             continue;
         }
-        if duplicates.contains(&id) || names.contains_key(&id) {
-            duplicates.insert(id);
+        if duplicate_ids.contains(&id) || names.contains_key(&id) {
+            duplicate_ids.insert(id);
             names.remove(&id);
             let message = "The provided topic name maps to an ID that was already supplied.";
             let error = ApiError::new(ErrorCode::InvalidRequest, message);
-            results.push(result(Some(name), id, Some(error)));
+            results.push(topic_result(Some(name), id, Some(error)));
         } else {
             names.insert(id, name);
         }
@@ -209,35 +226,39 @@ fn resolve(
     names
 }
 
-/// The permissions of the principal.
-struct Rights<'a> {
+/// Checks the permissions of a DeleteTopics request's principal.
+struct TopicPermissions<'a> {
     view: &'a View<'a>,
     context: &'a Context,
-    /// It may delete and describe all topics.
-    all: bool,
+    /// Whether the principal has DELETE on the cluster, and so may delete and describe all topics.
+    covers_all_topics: bool,
 }
 
-impl<'a> Rights<'a> {
+impl<'a> TopicPermissions<'a> {
     fn of(view: &'a View<'a>, context: &'a Context) -> Self {
-        let (delete, cluster) = (Operation::Delete, Resource::Cluster);
         Self {
             view,
             context,
-            all: view.allows_with(context, delete, cluster, Audit::Allowed),
+            covers_all_topics: view.allows_with(
+                context,
+                Operation::Delete,
+                Resource::Cluster,
+                Audit::Allowed,
+            ),
         }
     }
 
-    fn may(&self, operation: Operation, name: &str) -> bool {
+    fn allows(&self, operation: Operation, name: &str) -> bool {
         let topic = Resource::Topic(name);
-        self.all || self.view.allows(self.context, operation, topic)
+        self.covers_all_topics || self.view.allows(self.context, operation, topic)
     }
 
-    fn describe(&self, name: &str) -> bool {
-        self.may(Operation::Describe, name)
+    fn may_describe(&self, name: &str) -> bool {
+        self.allows(Operation::Describe, name)
     }
 
-    fn delete(&self, name: &str) -> bool {
-        self.may(Operation::Delete, name)
+    fn may_delete(&self, name: &str) -> bool {
+        self.allows(Operation::Delete, name)
     }
 }
 
@@ -248,7 +269,11 @@ fn unknown_id() -> ApiError {
     )
 }
 
-fn result(name: Option<TopicName>, id: Uuid, error: Option<ApiError>) -> DeletableTopicResult {
+fn topic_result(
+    name: Option<TopicName>,
+    id: Uuid,
+    error: Option<ApiError>,
+) -> DeletableTopicResult {
     let (code, message) = error_fields(error);
     DeletableTopicResult::default()
         .with_name(name)

@@ -1,125 +1,152 @@
-//! Fits added partitions to the topic's existing ones (KAFKA-14437).
+//! Balances the partitions that CreatePartitions adds with the topic's existing ones (KAFKA-14437).
 //!
-//! The start is the placement for a new topic, which is all that Java does. A preferred leader or a
-//! follower then moves to a broker that has at least two fewer of them in this topic. No move
-//! crowds a rack, or changes what a fenced broker gets.
+//! The added partitions are first placed as for a new topic, which is all that the Java controller
+//! does. A preferred leader or a follower then moves to a broker that has at least two fewer of
+//! them in this topic. No such move makes the spread over racks worse, or changes what a fenced
+//! broker gets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::placement::UsableBroker;
 
-/// How many leaders, or how many replicas, each broker has.
-struct Tally {
+/// How many preferred leaders, or how many replicas, of one topic each broker has.
+struct BrokerLoads {
     counts: BTreeMap<i32, usize>,
-    /// The count and the rank of each broker that may get more.
+    /// The count, tie-breaking rank and id of each broker that may get more, the least loaded
+    /// first.
     targets: BTreeSet<(usize, u32, i32)>,
     salt: u32,
 }
 
-impl Tally {
+impl BrokerLoads {
     fn new(ids: impl Iterator<Item = i32>, targets: &[i32], salt: u32) -> Self {
-        let mut tally = Self {
+        let mut loads = Self {
             counts: BTreeMap::new(),
             targets: BTreeSet::new(),
             salt,
         };
-        ids.for_each(|id| *tally.counts.entry(id).or_default() += 1);
-        tally.targets = targets.iter().map(|id| tally.entry(*id)).collect();
-        tally
+        for id in ids {
+            *loads.counts.entry(id).or_default() += 1;
+        }
+        loads.targets = targets.iter().map(|id| loads.sort_key(*id)).collect();
+        loads
     }
 
-    /// Each topic ranks equal brokers differently, or the lowest ids would get the most.
-    fn entry(&self, id: i32) -> (usize, u32, i32) {
+    /// The count, tie-breaking rank and id of a broker. Each topic ranks equally loaded brokers
+    /// differently, because otherwise the lowest ids would get the most.
+    fn sort_key(&self, id: i32) -> (usize, u32, i32) {
         let seed = u64::from(self.salt) << 32 | u64::from(id.cast_unsigned());
         let rank = crate::types::SplitMix::new(seed).below(1 << 32) as u32;
         (self.counts.get(&id).copied().unwrap_or(0), rank, id)
     }
 
-    /// The targets with at least two fewer than `id`, the emptiest first.
-    fn emptier(&self, id: i32) -> impl Iterator<Item = i32> {
-        let own = self.entry(id).0;
-        let emptier = self.targets.iter().take_while(move |it| it.0 + 2 <= own);
-        emptier.map(|(.., id)| *id)
+    /// The targets whose count is at least two lower than that of broker `id`, the lowest first.
+    fn less_loaded_than(&self, id: i32) -> impl Iterator<Item = i32> {
+        let (source_count, ..) = self.sort_key(id);
+        self.targets
+            .iter()
+            .take_while(move |(count, ..)| count + 2 <= source_count)
+            .map(|(.., id)| *id)
     }
 
+    /// Moves one leader or replica from one broker's count to the other's.
     fn transfer(&mut self, from: i32, to: i32) {
-        for (id, step) in [(from, -1), (to, 1)] {
-            let is_target = self.targets.remove(&self.entry(id));
+        for (id, delta) in [(from, -1), (to, 1)] {
+            let is_target = self.targets.remove(&self.sort_key(id));
             let count = self.counts.entry(id).or_default();
-            *count = count.saturating_add_signed(step);
-            self.targets.extend(is_target.then_some(self.entry(id)));
+            *count = count.saturating_add_signed(delta);
+            self.targets.extend(is_target.then_some(self.sort_key(id)));
         }
     }
 }
 
-/// A topic that gets more partitions.
+/// The inputs for balancing the partitions that are added to a topic.
 pub(super) struct Growth<'a> {
     pub(super) brokers: BTreeMap<i32, UsableBroker<'a>>,
-    /// The unfenced ones of `brokers` that may get more than their random share.
+    /// The unfenced brokers that may get more than their share of the random placement.
     pub(super) targets: Vec<i32>,
     /// The replicas of the existing partitions.
     pub(super) existing: Vec<&'a [i32]>,
-    /// Differs between topics.
+    /// A number that differs between topics, to break ties between equally loaded brokers.
     pub(super) salt: u32,
 }
 
 impl Growth<'_> {
+    /// Changes the replica lists of the `added` partitions: balances the preferred leaders first,
+    /// and then the followers.
     pub(super) fn fit(&self, added: &mut [Vec<i32>]) {
         self.fit_leaders(added);
-        let mut replicas = self.tally(added, usize::MAX);
-        for list in added {
-            for slot in 1..list.len() {
-                let fits = |to: &i32| self.may_replace(list, slot, *to);
-                let found = replicas.emptier(list[slot]).find(fits);
-                if let Some(to) = found {
-                    replicas.transfer(std::mem::replace(&mut list[slot], to), to);
+
+        let mut loads = self.count_loads(added, usize::MAX);
+        for replicas in added {
+            for slot in 1..replicas.len() {
+                let from = replicas[slot];
+                let target = loads
+                    .less_loaded_than(from)
+                    .find(|to| self.may_replace(replicas, slot, *to));
+                if let Some(to) = target {
+                    replicas[slot] = to;
+                    loads.transfer(from, to);
                 }
             }
         }
     }
 
-    /// Counts the first `slots` replicas of each partition.
-    fn tally(&self, added: &[Vec<i32>], slots: usize) -> Tally {
-        let lists = self
+    /// Counts the first `slots` replicas of each existing and added partition, by broker.
+    fn count_loads(&self, added: &[Vec<i32>], slots: usize) -> BrokerLoads {
+        let replica_lists = self
             .existing
             .iter()
             .copied()
             .chain(added.iter().map(Vec::as_slice));
-        let ids = lists.flat_map(|it| it.iter().copied().take(slots));
-        Tally::new(ids, &self.targets, self.salt)
+        let ids = replica_lists.flat_map(|replicas| replicas.iter().copied().take(slots));
+        BrokerLoads::new(ids, &self.targets, self.salt)
     }
 
-    /// Brokers still take turns, so an empty broker does not lead all added partitions.
+    /// Balances the preferred leaders. Brokers still take turns, so that a broker without leaders
+    /// does not lead all added partitions.
     fn fit_leaders(&self, added: &mut [Vec<i32>]) {
-        let mut leaders = self.tally(added, 1);
-        let unfenced = self.brokers.values().filter(|it| !it.fenced).count();
-        for round in added.chunks_mut(unfenced.max(1)) {
-            let mut leading = BTreeSet::from_iter(round.iter().map(|it| it[0]));
-            for list in round {
+        let mut leaders = self.count_loads(added, 1);
+        let unfenced_count = self
+            .brokers
+            .values()
+            .filter(|broker| !broker.fenced)
+            .count();
+        for round in added.chunks_mut(unfenced_count.max(1)) {
+            let mut round_leaders = BTreeSet::from_iter(round.iter().map(|replicas| replicas[0]));
+            for replicas in round {
+                // The new leader must be a replica already, or be able to replace one.
                 let with_slot = |to: i32| {
-                    let own = list.iter().position(|id| *id == to);
-                    let other = || (0..list.len()).find(|slot| self.may_replace(list, *slot, to));
-                    Some((own.or_else(other)?, to))
+                    let current_slot = replicas.iter().position(|id| *id == to);
+                    let replaceable_slot =
+                        || (0..replicas.len()).find(|slot| self.may_replace(replicas, *slot, to));
+                    Some((current_slot.or_else(replaceable_slot)?, to))
                 };
-                let is_free = |id: &i32| !leading.contains(id);
-                let found = leaders.emptier(list[0]).filter(is_free).find_map(with_slot);
-                if let Some((slot, to)) = found {
-                    leaders.transfer(list[0], to);
-                    leading.insert(to);
-                    list[slot] = to;
-                    list.swap(0, slot);
+                let has_no_turn_yet = |id: &i32| !round_leaders.contains(id);
+                let new_leader = leaders
+                    .less_loaded_than(replicas[0])
+                    .filter(has_no_turn_yet)
+                    .find_map(with_slot);
+
+                if let Some((slot, to)) = new_leader {
+                    leaders.transfer(replicas[0], to);
+                    round_leaders.insert(to);
+                    replicas[slot] = to;
+                    replicas.swap(0, slot);
                 }
             }
         }
     }
 
-    fn may_replace(&self, list: &[i32], slot: usize, to: i32) -> bool {
-        let [old, new] = [list[slot], to].map(|id| self.brokers[&id].rack);
-        let members = list.iter().map(|id| self.brokers[id]);
-        let in_rack = |rack| members.clone().filter(move |it| it.rack == rack);
-        !list.contains(&to)
-            && (old == new || in_rack(new).count() < in_rack(old).count())
-            && !in_rack(old).any(|it| it.fenced)
+    /// Whether broker `to` may replace the replica in `slot`. That must not make the spread over
+    /// racks worse, or take a replica from a rack in which the partition has a fenced broker.
+    fn may_replace(&self, replicas: &[i32], slot: usize, to: i32) -> bool {
+        let [old_rack, new_rack] = [replicas[slot], to].map(|id| self.brokers[&id].rack);
+        let members = replicas.iter().map(|id| self.brokers[id]);
+        let in_rack = |rack| members.clone().filter(move |broker| broker.rack == rack);
+        !replicas.contains(&to)
+            && (old_rack == new_rack || in_rack(new_rack).count() < in_rack(old_rack).count())
+            && !in_rack(old_rack).any(|broker| broker.fenced)
     }
 }
 
@@ -171,7 +198,7 @@ mod tests {
             );
             let skew = |added, slots| -> usize {
                 growth
-                    .tally(added, slots)
+                    .count_loads(added, slots)
                     .counts
                     .values()
                     .map(|it| it * it)

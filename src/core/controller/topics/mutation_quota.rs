@@ -1,6 +1,6 @@
-//! The quota for changes of topics (KIP-599): partitions created and deleted per second by a user,
-//! a client id or a pair of them. Each has a token bucket. A request may make it negative; later
-//! ones must wait.
+//! The controller mutation quota (KIP-599): how many partitions a user, a client id or a pair of
+//! them may create and delete per second. Each has a token bucket. A request may make it negative;
+//! later requests must then wait.
 //!
 //! A full bucket equals a new one and can be removed.
 
@@ -13,29 +13,31 @@ use crate::controller::{Context, View};
 use crate::image::{Image, OrderedMap, QuotaEntity, QuotaValues};
 use crate::types::{ApiError, ErrorCode, Instant};
 
-/// The first version of CreateTopics with the error code of this quota. Clients of older versions
-/// are delayed instead.
+/// The first version of CreateTopics that has the error THROTTLING_QUOTA_EXCEEDED. Clients of older
+/// versions are delayed instead.
 pub(super) const CREATE_TOPICS_STRICT: i16 = 6;
-/// The same for DeleteTopics.
+/// The first version of DeleteTopics that has the error THROTTLING_QUOTA_EXCEEDED.
 pub(super) const DELETE_TOPICS_STRICT: i16 = 5;
-/// The same for CreatePartitions.
+/// The first version of CreatePartitions that has the error THROTTLING_QUOTA_EXCEEDED.
 pub(super) const CREATE_PARTITIONS_STRICT: i16 = 3;
 
-/// Limit of buckets. Above it, the fuller half is removed, whose owners gain least by it.
+/// The maximum number of token buckets. At this limit the fuller half is removed, because their
+/// owners gain least from a new, full bucket.
 const BUCKETS_MAX: usize = 4_096;
 
-/// The owner of a bucket; user or client id are empty if the quota does not depend on them.
+/// The owner of a token bucket. The user or the client id is empty if the quota does not depend on
+/// it.
 #[derive(Clone, Copy, Debug)]
-struct Owner<'a> {
+struct BucketOwner<'a> {
     user: &'a str,
     client_id: &'a str,
 }
 
-/// The hash of an owner. Clients choose names of up to 32 KiB, which would take hundreds of
+/// The hash of a bucket's owner. Clients choose names of up to 32 KiB, which would take hundreds of
 /// megabytes for all buckets.
 type OwnerHash = [u8; 32];
 
-impl Owner<'_> {
+impl BucketOwner<'_> {
     fn hash(self) -> OwnerHash {
         let mut hash = Sha256::new();
         // The length separates the two names.
@@ -48,27 +50,28 @@ impl Owner<'_> {
 
 type Quotas = OrderedMap<QuotaEntity, QuotaValues>;
 
-/// The buckets of the active controller.
+/// The token buckets of the mutation quota on the active controller.
 #[derive(Debug, Default)]
 pub struct Buckets {
     buckets: BTreeMap<OwnerHash, Bucket>,
-    /// The kinds of quotas in the last image.
-    kinds: (Quotas, Kinds),
+    /// The quotas of the last image that was used, and how many of them there are of each entity
+    /// type.
+    cached_counts: (Quotas, EntityCounts),
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Bucket {
     tokens: f64,
-    /// Tokens per second, as of the last use.
+    /// The refill rate in tokens per second, as of the bucket's last use.
     rate: f64,
-    /// The size of the bucket, as of the last use.
+    /// The capacity of the bucket in tokens, as of its last use.
     burst: f64,
-    filled: Instant,
+    refilled_at: Instant,
 }
 
 impl Bucket {
     fn tokens_at(&self, now: Instant) -> f64 {
-        let seconds = now.since(self.filled) as f64 / 1_000.0;
+        let seconds = now.since(self.refilled_at) as f64 / 1_000.0;
         self.burst.min(self.tokens + self.rate * seconds)
     }
 
@@ -77,16 +80,17 @@ impl Bucket {
     }
 }
 
-/// How many entities of each kind have such a quota.
+/// How many users, client ids, and pairs of both have a mutation quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Kinds {
+struct EntityCounts {
     users: isize,
     client_ids: isize,
     pairs: isize,
 }
 
-impl Kinds {
-    /// Reads only the entities that the two maps do not share.
+impl EntityCounts {
+    /// Updates the counts from the `old` quotas to the `new` ones. It reads only the entities that
+    /// the two maps do not share.
     fn update(&mut self, old: &Quotas, new: &Quotas) {
         for (quotas, other, sign) in [(old, new, -1), (new, old, 1)] {
             for (entity, values) in quotas.unshared(other) {
@@ -102,15 +106,22 @@ impl Kinds {
         }
     }
 
-    /// The owner of the bucket that a request of `user` with `client_id` uses; `None` without
-    /// quotas.
-    fn owner<'a>(self, quotas: &Quotas, user: &'a str, client_id: &'a str) -> Option<Owner<'a>> {
-        let both = Owner { user, client_id };
-        let only_user = Owner {
+    /// The owner of the bucket that a request of `user` with `client_id` uses, or `None` if there
+    /// are no mutation quotas.
+    fn owner<'a>(
+        self,
+        quotas: &Quotas,
+        user: &'a str,
+        client_id: &'a str,
+    ) -> Option<BucketOwner<'a>> {
+        let both = BucketOwner { user, client_id };
+        let only_user = BucketOwner {
             client_id: "",
             ..both
         };
-        let only_client = Owner { user: "", ..both };
+        let only_client = BucketOwner { user: "", ..both };
+
+        // If all quotas have the same entity type, that type decides.
         match (self.users > 0, self.client_ids > 0, self.pairs > 0) {
             (false, false, false) => return None,
             (true, false, false) => return Some(only_user),
@@ -118,30 +129,42 @@ impl Kinds {
             (false, false, true) => return Some(both),
             _ => {}
         }
-        // With several kinds, the most specific quota decides.
-        let has = |user, client| rate(quotas, user, client).is_some();
-        let (some_user, some_client) = (Some(Some(user)), Some(Some(client_id)));
-        Some(if has(some_user, some_client) || has(some_user, ANY) {
-            both
-        } else if has(some_user, None) {
-            only_user
-        } else if has(ANY, some_client) || has(ANY, ANY) {
-            both
-        } else if has(ANY, None) {
-            only_user
-        } else {
-            only_client
-        })
+
+        // With several entity types, the most specific quota decides.
+        let has_quota = |user, client| configured_rate(quotas, user, client).is_some();
+        let this_user = Some(Some(user));
+        let this_client = Some(Some(client_id));
+        Some(
+            if has_quota(this_user, this_client) || has_quota(this_user, DEFAULT_ENTITY) {
+                both
+            } else if has_quota(this_user, None) {
+                only_user
+            } else if has_quota(DEFAULT_ENTITY, this_client)
+                || has_quota(DEFAULT_ENTITY, DEFAULT_ENTITY)
+            {
+                both
+            } else if has_quota(DEFAULT_ENTITY, None) {
+                only_user
+            } else {
+                only_client
+            },
+        )
     }
 }
 
-/// The user or client id of an entity: missing, the default, or a name.
-type Part<'a> = Option<Option<&'a str>>;
+/// The user or the client id of a quota entity: `None` if the entity lacks this part, `Some(None)`
+/// for the default, or else the name.
+type EntityPart<'a> = Option<Option<&'a str>>;
 
-/// The default entity.
-const ANY: Part<'static> = Some(None);
+/// The default user or client id, whose quota applies to those without their own.
+const DEFAULT_ENTITY: EntityPart<'static> = Some(None);
 
-fn rate(quotas: &Quotas, user: Part<'_>, client_id: Part<'_>) -> Option<f64> {
+/// The mutation rate that is configured for exactly this entity.
+fn configured_rate(
+    quotas: &Quotas,
+    user: EntityPart<'_>,
+    client_id: EntityPart<'_>,
+) -> Option<f64> {
     let mut entity = QuotaEntity::new();
     for (kind, part) in [(USER, user), (CLIENT_ID, client_id)] {
         if let Some(name) = part {
@@ -151,90 +174,106 @@ fn rate(quotas: &Quotas, user: Part<'_>, client_id: Part<'_>) -> Option<f64> {
     quotas.get(&entity)?.get(MUTATION_RATE).copied()
 }
 
-/// The rate of a bucket: that of the most specific quota.
-fn rate_of(quotas: &Quotas, Owner { user, client_id }: Owner<'_>) -> Option<f64> {
-    let some_user: Part<'_> = (!user.is_empty()).then_some(Some(user));
-    let some_client: Part<'_> = (!client_id.is_empty()).then_some(Some(client_id));
-    let default_user = some_user.and(ANY);
-    let default_client = some_client.and(ANY);
-    if some_user.is_none() && some_client.is_none() {
+/// The refill rate of an owner's bucket, which is that of the most specific quota.
+fn effective_rate(
+    quotas: &Quotas,
+    BucketOwner { user, client_id }: BucketOwner<'_>,
+) -> Option<f64> {
+    let this_user: EntityPart<'_> = (!user.is_empty()).then_some(Some(user));
+    let this_client: EntityPart<'_> = (!client_id.is_empty()).then_some(Some(client_id));
+    let default_user = this_user.and(DEFAULT_ENTITY);
+    let default_client = this_client.and(DEFAULT_ENTITY);
+    if this_user.is_none() && this_client.is_none() {
         return None;
     }
-    rate(quotas, some_user, some_client)
-        .or_else(|| rate(quotas, some_user, default_client))
-        .or_else(|| rate(quotas, default_user, some_client))
-        .or_else(|| rate(quotas, default_user, default_client))
+
+    configured_rate(quotas, this_user, this_client)
+        .or_else(|| configured_rate(quotas, this_user, default_client))
+        .or_else(|| configured_rate(quotas, default_user, this_client))
+        .or_else(|| configured_rate(quotas, default_user, default_client))
 }
 
 impl Buckets {
-    fn kinds(&mut self, image: &Image) -> Kinds {
-        let (quotas, kinds) = &mut self.kinds;
+    /// The entity counts of the quotas in `image`. The cached counts are updated if the quotas have
+    /// changed.
+    fn refresh_entity_counts(&mut self, image: &Image) -> EntityCounts {
+        let (quotas, counts) = &mut self.cached_counts;
         if !quotas.is_same(image.quotas()) {
-            kinds.update(quotas, image.quotas());
+            counts.update(quotas, image.quotas());
             *quotas = image.quotas().clone();
         }
-        *kinds
+        *counts
     }
 
-    /// The bucket with the current rate and level.
-    fn bucket(&mut self, limit: &Limit, now: Instant) -> &mut Bucket {
-        if !self.buckets.contains_key(&limit.owner) && self.buckets.len() >= BUCKETS_MAX {
+    /// Refills the bucket of the quota's owner up to `now`, and returns it. A new bucket is full.
+    fn refill_bucket(&mut self, quota: &AppliedQuota, now: Instant) -> &mut Bucket {
+        if !self.buckets.contains_key(&quota.owner) && self.buckets.len() >= BUCKETS_MAX {
             self.remove_fullest(now);
         }
-        let bucket = self.buckets.entry(limit.owner).or_insert(Bucket {
-            tokens: limit.burst,
-            rate: limit.rate,
-            burst: limit.burst,
-            filled: now,
+
+        let bucket = self.buckets.entry(quota.owner).or_insert(Bucket {
+            tokens: quota.burst,
+            rate: quota.rate,
+            burst: quota.burst,
+            refilled_at: now,
         });
-        // As in Java, a changed rate applies from the last use on.
-        bucket.rate = limit.rate;
-        bucket.burst = limit.burst;
+
+        // As in the Java controller, a changed rate applies from the bucket's last use on.
+        bucket.rate = quota.rate;
+        bucket.burst = quota.burst;
         bucket.tokens = bucket.tokens_at(now);
-        bucket.filled = now;
+        bucket.refilled_at = now;
         bucket
     }
 
+    /// Makes room for new buckets: removes the full ones and, if that is not enough, the fuller
+    /// half.
     fn remove_fullest(&mut self, now: Instant) {
         self.buckets.retain(|_, bucket| !bucket.is_full(now));
         if self.buckets.len() < BUCKETS_MAX {
             return;
         }
-        let fill = |bucket: &Bucket| bucket.tokens_at(now) / bucket.burst;
-        let mut fills: Vec<f64> = self.buckets.values().map(fill).collect();
-        fills.sort_by(f64::total_cmp);
-        let median = fills[fills.len() / 2];
-        self.buckets.retain(|_, bucket| fill(bucket) < median);
-        // All have the same level.
+
+        let fill_ratio = |bucket: &Bucket| bucket.tokens_at(now) / bucket.burst;
+        let mut fill_ratios: Vec<f64> = self.buckets.values().map(fill_ratio).collect();
+        fill_ratios.sort_by(f64::total_cmp);
+        let median = fill_ratios[fill_ratios.len() / 2];
+        self.buckets.retain(|_, bucket| fill_ratio(bucket) < median);
+
+        // As a last resort, the limit is kept by removing all buckets.
         if self.buckets.len() >= BUCKETS_MAX {
             self.buckets.clear();
         }
     }
 }
 
+/// The mutation quota that applies to one request.
 #[derive(Clone, Debug)]
-struct Limit {
+struct AppliedQuota {
     owner: OwnerHash,
     rate: f64,
     burst: f64,
 }
 
-impl Limit {
+impl AppliedQuota {
     fn of(view: &View<'_>, buckets: &mut Buckets, context: &Context) -> Option<Self> {
         if !view.settings.has_mutation_quota {
             return None;
         }
-        // As in Java, quotas apply after their commit.
-        let kinds = buckets.kinds(view.committed);
-        let (quotas, settings) = (view.committed.quotas(), view.settings);
-        let owner = kinds.owner(quotas, &context.principal.name, &context.client_id)?;
-        let rate = rate_of(quotas, owner);
+
+        // As in the Java controller, quotas apply after their commit.
+        let entity_counts = buckets.refresh_entity_counts(view.committed);
+        let quotas = view.committed.quotas();
+        let owner = entity_counts.owner(quotas, &context.principal.name, &context.client_id)?;
+        let rate = effective_rate(quotas, owner);
         let owner = owner.hash();
         let Some(rate) = rate else {
-            // A later quota starts with a full bucket.
+            // The owner has no quota any more. If it gets one later, it starts with a full bucket.
             buckets.buckets.remove(&owner);
             return None;
         };
+
+        let settings = view.settings;
         Some(Self {
             owner,
             rate,
@@ -245,17 +284,18 @@ impl Limit {
     }
 }
 
-/// Charges one request and computes how long its client must wait.
+/// Charges one request to its mutation quota, and computes how long its client must wait.
 #[derive(Debug)]
 pub(super) struct Meter {
-    limit: Option<Limit>,
+    quota: Option<AppliedQuota>,
     /// Whether requests above the quota are rejected; otherwise the client is delayed.
-    strict: bool,
+    is_strict: bool,
     throttle_ms: i32,
 }
 
 impl Meter {
-    /// The meter of a request. It is strict from version `strict_since` on.
+    /// Creates the meter for one request. From version `strict_since` on, a request above the quota
+    /// is rejected.
     pub(super) fn new(
         view: &View<'_>,
         buckets: &mut Buckets,
@@ -264,13 +304,13 @@ impl Meter {
         strict_since: i16,
     ) -> Self {
         Self {
-            limit: Limit::of(view, buckets, context),
-            strict: version >= strict_since,
+            quota: AppliedQuota::of(view, buckets, context),
+            is_strict: version >= strict_since,
             throttle_ms: 0,
         }
     }
 
-    /// Charges the creation or deletion of `partitions`.
+    /// Charges the creation or deletion of this many `partitions` to the quota.
     ///
     /// # Errors
     /// `THROTTLING_QUOTA_EXCEEDED` if earlier requests have exceeded the quota.
@@ -280,22 +320,22 @@ impl Meter {
         buckets: &mut Buckets,
         partitions: usize,
     ) -> Result<(), ApiError> {
-        let Some(limit) = &self.limit else {
+        let Some(quota) = &self.quota else {
             return Ok(());
         };
-        let bucket = buckets.bucket(limit, view.now.instant);
-        let rate = limit.rate;
-        let wait = |tokens: f64| {
-            // Rounded as in Java.
-            (-tokens / rate * 1_000.0 + 0.5).floor() as i32
-        };
-        if self.strict && bucket.tokens < 0.0 {
-            self.throttle_ms = wait(bucket.tokens);
+        let bucket = buckets.refill_bucket(quota, view.now.instant);
+        // The time until the bucket is back at 0 tokens, rounded as in the Java controller.
+        let throttle_ms_for = |tokens: f64| (-tokens / quota.rate * 1_000.0 + 0.5).floor() as i32;
+
+        if self.is_strict && bucket.tokens < 0.0 {
+            self.throttle_ms = throttle_ms_for(bucket.tokens);
             return Err(ErrorCode::ThrottlingQuotaExceeded.into());
         }
+
+        // A request may overdraw the bucket, so that one larger than the burst can still succeed.
         bucket.tokens -= partitions as f64;
-        if !self.strict && bucket.tokens < 0.0 {
-            self.throttle_ms = wait(bucket.tokens);
+        if !self.is_strict && bucket.tokens < 0.0 {
+            self.throttle_ms = throttle_ms_for(bucket.tokens);
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! New partitions, for CreateTopics and CreatePartitions.
+//! Places and validates the replicas of new partitions, for CreateTopics and CreatePartitions.
 
 use kafka_protocol::messages::BrokerId;
 
@@ -54,13 +54,13 @@ impl From<AssignmentError> for ApiError {
 #[derive(Clone, Debug)]
 pub(in crate::controller) struct NewPartition {
     pub(in crate::controller) replicas: Vec<i32>,
-    /// Not empty.
+    /// The initial ISR, which is never empty.
     isr: Vec<i32>,
 }
 
 impl NewPartition {
-    /// Replicas on active brokers start in sync. Returns `None` if no broker is active and could
-    /// lead.
+    /// Creates a partition whose ISR has the replicas on active brokers. Returns `None` if there is
+    /// no such replica, so that none could lead.
     fn new(image: &Image, replicas: Vec<i32>) -> Option<Self> {
         let isr: Vec<i32> = replicas
             .iter()
@@ -72,21 +72,21 @@ impl NewPartition {
 
     /// The record that creates the partition.
     pub(super) fn record(self, image: &Image, topic_id: Uuid, index: i32) -> VersionedRecord {
-        let (version, sick) = (
-            metadata_version(image),
-            SafeguardPolicy::sick_brokers(image),
-        );
+        let version = metadata_version(image);
         let directories = if version.directory_assignment() {
-            let of = |id: &i32| image.default_directory(*id);
-            self.replicas.iter().map(of).collect()
+            let default_directory = |id: &i32| image.default_directory(*id);
+            self.replicas.iter().map(default_directory).collect()
         } else {
             Vec::new()
         };
-        let well = self.isr.iter().find(|id| !sick.contains(**id));
+
+        // A sick broker leads only if all brokers in the ISR are sick.
+        let sick = SafeguardPolicy::sick_brokers(image);
+        let first_healthy = self.isr.iter().find(|id| !sick.contains(**id));
         let record = PartitionRecord {
             partition_id: index,
             topic_id,
-            leader: *well.unwrap_or(&self.isr[0]),
+            leader: *first_healthy.unwrap_or(&self.isr[0]),
             replicas: self.replicas,
             isr: self.isr,
             leader_epoch: 0,
@@ -98,13 +98,13 @@ impl NewPartition {
     }
 }
 
-/// False for a broker that a Java controller registered with a negative id: as a replica it would
-/// mean "no broker".
-const fn is_valid(id: NodeId) -> bool {
+/// Whether a broker with this id can have replicas. A Java controller may have registered one with
+/// a negative id, which in a partition would mean "no broker".
+const fn is_valid_replica_id(id: NodeId) -> bool {
     id.0 >= 0
 }
 
-/// The reason if all replicas of a partition are on brokers that cannot lead.
+/// Kafka's error message for a partition whose replicas are all on brokers that cannot lead.
 pub(super) const ALL_FENCED: &str = "All brokers are currently fenced or in controlled shutdown.";
 
 /// Places partitions on the brokers that are not shutting down and have a directory for new
@@ -114,8 +114,8 @@ pub(in crate::controller) fn place(
     view: &View<'_>,
     soft: &mut SoftState,
     topic: Option<TopicRef<'_>>,
-    partitions: usize,
-    replicas: usize,
+    partition_count: usize,
+    replication_factor: usize,
 ) -> Result<Option<Vec<NewPartition>>, PlacementError> {
     let image = view.image;
     let stopping = Vec::from_iter(soft.brokers.stopping());
@@ -123,9 +123,9 @@ pub(in crate::controller) fn place(
     let candidates = image
         .brokers()
         .values()
-        .filter(|broker| is_valid(broker.id) && broker.has_uncordoned_dir())
-        // As in Java, a broker that registered again during its shutdown is used until it repeats
-        // the request to shut down.
+        .filter(|broker| is_valid_replica_id(broker.id) && broker.has_uncordoned_dir())
+        // As in the Java controller, a broker that registered again during its shutdown is used
+        // until it repeats the request to shut down.
         .filter(|broker| stopping.binary_search(&broker.id).is_err())
         .map(|broker| UsableBroker {
             id: broker.id.0,
@@ -133,32 +133,50 @@ pub(in crate::controller) fn place(
             fenced: broker.fenced,
         });
     usable.extend(candidates);
-    let mut placed = placement::place(&mut soft.rng, &usable, partitions, replicas)?;
+
+    let mut placed = placement::place(&mut soft.rng, &usable, partition_count, replication_factor)?;
     if let Some(topic) = topic {
-        growth(Rules::new(SafeguardPolicy::of(view)), topic, &usable).fit(&mut placed);
+        growth_of_topic(Rules::new(SafeguardPolicy::of(view)), topic, &usable).fit(&mut placed);
     }
-    let placed = placed.into_iter();
-    Ok(placed.map(|it| NewPartition::new(image, it)).collect())
+
+    Ok(placed
+        .into_iter()
+        .map(|replicas| NewPartition::new(image, replicas))
+        .collect())
 }
 
-fn growth<'a>(rules: Rules<'_>, topic: TopicRef<'a>, usable: &[UsableBroker<'a>]) -> Growth<'a> {
+/// Collects what is needed to balance added partitions with the existing ones of `topic`.
+fn growth_of_topic<'a>(
+    rules: Rules<'_>,
+    topic: TopicRef<'a>,
+    usable: &[UsableBroker<'a>],
+) -> Growth<'a> {
     let is_target = |id: &i32| {
         rules.image.is_active(*id) && !rules.demoted.contains(*id) && !rules.sick.contains(*id)
     };
-    // A reassignment lists its target first, and then the replicas that it removes.
-    let existing = topic.partitions().map(|(_, it)| {
-        let kept = it.replicas().len().saturating_sub(it.removing().len());
-        &it.replicas()[..kept]
+    // During a reassignment, the replicas are the target followed by those to be removed. Only the
+    // target counts.
+    let existing = topic.partitions().map(|(_, partition)| {
+        let kept_count = partition
+            .replicas()
+            .len()
+            .saturating_sub(partition.removing().len());
+        &partition.replicas()[..kept_count]
     });
+
     Growth {
-        brokers: usable.iter().map(|it| (it.id, *it)).collect(),
-        targets: usable.iter().map(|it| it.id).filter(is_target).collect(),
+        brokers: usable.iter().map(|broker| (broker.id, *broker)).collect(),
+        targets: usable
+            .iter()
+            .map(|broker| broker.id)
+            .filter(is_target)
+            .collect(),
         existing: existing.collect(),
         salt: topic.id().as_u128() as u32,
     }
 }
 
-/// A partition with a manual assignment. `expected` is the number of replicas of previous
+/// Creates a partition from a manual assignment. `expected` is the number of replicas of previous
 /// partitions.
 pub(super) fn assign(
     image: &Image,
@@ -186,7 +204,7 @@ pub(in crate::controller) fn check_assignment(
     let mut previous = None;
     for id in sorted {
         let broker = image.broker(NodeId(id));
-        let Some(broker) = broker.filter(|broker| is_valid(broker.id)) else {
+        let Some(broker) = broker.filter(|broker| is_valid_replica_id(broker.id)) else {
             return Err(AssignmentError::UnknownBroker(id));
         };
         if !broker.has_uncordoned_dir() {

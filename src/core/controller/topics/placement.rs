@@ -10,17 +10,18 @@ use std::collections::BTreeMap;
 
 use crate::types::SplitMix;
 
-/// The brokers of a rack for which one allocation suffices.
-const RESERVED_MAX: usize = 64;
+/// The most broker ids for which a rack reserves memory in advance.
+const RESERVED_BROKERS_MAX: usize = 64;
 
 /// A broker that can get replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct UsableBroker<'a> {
-    /// The node id.
+    /// The node id of the broker.
     pub id: i32,
-    /// The rack; brokers without one form a rack of their own.
+    /// The broker's rack. All brokers without one count as one further rack.
     pub rack: Option<&'a str>,
-    /// A fenced broker gets replicas only after the unfenced ones, and never the first.
+    /// Whether the broker is fenced. It then gets replicas only after the unfenced brokers of its
+    /// rack, and is never the preferred leader.
     pub fenced: bool,
 }
 
@@ -38,14 +39,14 @@ pub(crate) enum PlacementError {
     TooFewBrokers { replicas: usize, brokers: usize },
 }
 
-/// The replicas of `partitions` new partitions, the preferred leader first.
+/// Returns the replicas of each of `partition_count` new partitions, the preferred leader first.
 ///
 /// # Errors
 /// If `replicas` is 0, no broker is unfenced, or there are fewer brokers than replicas.
 pub(crate) fn place(
     rng: &mut SplitMix,
     brokers: &[UsableBroker<'_>],
-    partitions: usize,
+    partition_count: usize,
     replicas: usize,
 ) -> Result<Vec<Vec<i32>>, PlacementError> {
     if replicas == 0 {
@@ -63,14 +64,17 @@ pub(crate) fn place(
         });
     }
 
-    Ok((0..partitions).map(|_| racks.next(rng, replicas)).collect())
+    Ok((0..partition_count)
+        .map(|_| racks.place_partition(rng, replicas))
+        .collect())
 }
 
-/// Brokers in round-robin order; each round that uses them starts one broker further.
+/// The fenced or the unfenced brokers of one rack, in round-robin order. Each partition is one
+/// round, and each round that uses these brokers starts one broker further.
 #[derive(Default)]
-struct Circle {
+struct BrokerRotation {
     ids: Vec<i32>,
-    /// The first broker of this round.
+    /// The index in `ids` of the first broker of this round.
     start: usize,
     /// The number of brokers taken in this round.
     taken: usize,
@@ -78,21 +82,24 @@ struct Circle {
     round: usize,
 }
 
-impl Circle {
+impl BrokerRotation {
     fn initialize(&mut self, rng: &mut SplitMix) {
         self.ids.sort_unstable();
         self.start = rng.below(self.ids.len() as u64) as usize;
     }
 
+    /// Takes the next broker for this round, or returns `None` if the round has taken them all.
     fn take(&mut self, round: usize) -> Option<i32> {
         if self.ids.is_empty() {
             return None;
         }
+
         if self.round != round {
             self.round = round;
             self.taken = 0;
             self.start = (self.start + 1) % self.ids.len();
         }
+
         if self.taken == self.ids.len() {
             return None;
         }
@@ -104,16 +111,17 @@ impl Circle {
 
 #[derive(Default)]
 struct Rack {
-    unfenced: Circle,
-    fenced: Circle,
+    unfenced: BrokerRotation,
+    fenced: BrokerRotation,
 }
 
 struct Racks {
     racks: Vec<Rack>,
-    /// Indexes of `racks` in the order of visits.
+    /// The indexes into `racks`, in the order in which the racks are visited.
     order: Vec<usize>,
     /// The index in `order` of the next partition's first rack; may be one past the end.
     start: usize,
+    /// The number of partitions that were placed since the last shuffle.
     round: usize,
     unfenced_count: usize,
 }
@@ -123,21 +131,25 @@ impl Racks {
         let mut by_name: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
         for broker in brokers {
             let rack = by_name.entry(broker.rack).or_default();
-            let circle = if broker.fenced {
+            let rotation = if broker.fenced {
                 &mut rack.fenced
             } else {
                 &mut rack.unfenced
             };
-            if circle.ids.is_empty() {
-                circle.ids.reserve(brokers.len().min(RESERVED_MAX));
+            if rotation.ids.is_empty() {
+                rotation
+                    .ids
+                    .reserve(brokers.len().min(RESERVED_BROKERS_MAX));
             }
-            circle.ids.push(broker.id);
+            rotation.ids.push(broker.id);
         }
+
         let mut racks: Vec<Rack> = by_name.into_values().collect();
         for rack in &mut racks {
             rack.fenced.initialize(rng);
             rack.unfenced.initialize(rng);
         }
+
         Self {
             order: (0..racks.len()).collect(),
             start: rng.below(racks.len() as u64) as usize,
@@ -147,8 +159,9 @@ impl Racks {
         }
     }
 
-    /// The replicas of the next partition. There must be an unfenced broker and enough brokers.
-    fn next(&mut self, rng: &mut SplitMix, replicas: usize) -> Vec<i32> {
+    /// Places the replicas of the next partition. There must be an unfenced broker, and at least
+    /// `replicas` brokers.
+    fn place_partition(&mut self, rng: &mut SplitMix, replicas: usize) -> Vec<i32> {
         if self.round == self.unfenced_count && self.unfenced_count > 1 {
             self.shuffle(rng);
             self.round = 0;
@@ -156,21 +169,24 @@ impl Racks {
         if self.start == self.order.len() {
             self.start = 0;
         }
+
         let mut placed = Vec::with_capacity(replicas.min(self.racks.len()));
-        let leader_at = self.place_leader(&mut placed);
-        // The first turn of the leader's rack is already used.
-        let mut skip = Some(leader_at);
-        let mut at = self.start;
+        let leader_rack = self.place_leader(&mut placed);
+
+        // The leader has used its rack's first turn, so the followers skip that rack once.
+        let mut rack_to_skip = Some(leader_rack);
+        let mut rack_index = self.start;
         while placed.len() < replicas {
-            if skip == Some(at) {
-                skip = None;
+            if rack_to_skip == Some(rack_index) {
+                rack_to_skip = None;
             } else {
-                let rack = &mut self.racks[self.order[at]];
+                let rack = &mut self.racks[self.order[rack_index]];
                 let id = rack.unfenced.take(self.round);
                 placed.extend(id.or_else(|| rack.fenced.take(self.round)));
             }
-            at = (at + 1) % self.order.len();
+            rack_index = (rack_index + 1) % self.order.len();
         }
+
         self.round += 1;
         self.start += 1;
         placed
@@ -178,13 +194,13 @@ impl Racks {
 
     /// Places the leader on the next unfenced broker. Returns the index of its rack in `order`.
     fn place_leader(&mut self, placed: &mut Vec<i32>) -> usize {
-        let mut at = self.start;
+        let mut rack_index = self.start;
         loop {
-            if let Some(id) = self.racks[self.order[at]].unfenced.take(self.round) {
+            if let Some(id) = self.racks[self.order[rack_index]].unfenced.take(self.round) {
                 placed.push(id);
-                return at;
+                return rack_index;
             }
-            at = (at + 1) % self.order.len();
+            rack_index = (rack_index + 1) % self.order.len();
         }
     }
 

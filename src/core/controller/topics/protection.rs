@@ -1,5 +1,5 @@
-//! Topics that cannot be deleted, and limits on partitions (KIP-578). Both hold for super users,
-//! too.
+//! Protects topics from deletion, and limits the number of partitions (KIP-578). Both apply to
+//! super users, too.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +12,9 @@ use crate::image::{Image, Partition};
 use crate::keys::{self, BROKER_PARTITIONS_MAX, PARTITIONS_MAX, PROTECTED_TOPICS};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
-/// Groups and transactions depend on them, so no limit applies.
-const INTERNAL: [&str; 4] = [
+/// Kafka's internal topics. Groups and transactions depend on them, so no partition limit applies
+/// to them.
+const INTERNAL_TOPICS: [&str; 4] = [
     "__consumer_offsets",
     "__transaction_state",
     "__share_group_state",
@@ -22,48 +23,45 @@ const INTERNAL: [&str; 4] = [
 
 /// Whether brokers create this topic for their own use.
 pub(crate) fn is_internal(topic: &str) -> bool {
-    INTERNAL.contains(&topic)
+    INTERNAL_TOPICS.contains(&topic)
 }
 
-fn violation(message: String) -> Result<(), ApiError> {
+fn policy_violation(message: String) -> Result<(), ApiError> {
     Err(ApiError::new(ErrorCode::PolicyViolation, message))
 }
 
+/// The name patterns of the topics that cannot be deleted.
 pub(super) struct Protected(Vec<Regex>);
 
 impl Protected {
     pub(super) fn new(view: &View<'_>) -> Self {
-        let patterns = keys::split_list(
-            SafeguardPolicy::of(view)
-                .value(PROTECTED_TOPICS)
-                .unwrap_or_default(),
-        );
-        Self(
-            patterns
-                .iter()
-                .filter_map(|it| keys::pattern::whole(it).ok())
-                .collect(),
-        )
+        let config = SafeguardPolicy::of(view).value(PROTECTED_TOPICS);
+        let patterns = keys::split_list(config.unwrap_or_default());
+        let regexes = patterns
+            .iter()
+            .filter_map(|pattern| keys::pattern::whole(pattern).ok());
+        Self(regexes.collect())
     }
 
     pub(super) fn check(&self, topic: &str) -> Result<(), ApiError> {
-        match self.0.iter().any(|it| it.is_match(topic)) {
-            true => violation(format!(
+        if self.0.iter().any(|pattern| pattern.is_match(topic)) {
+            return policy_violation(format!(
                 "Topic '{topic}' matches {PROTECTED_TOPICS}, so it cannot be deleted."
-            )),
-            false => Ok(()),
+            ));
         }
+        Ok(())
     }
 }
 
-/// The counts during one request. A reassignment counts as done.
+/// The partition limits, and the counts that they apply to during one request. Each reassignment is
+/// counted as if it had completed.
 pub(in crate::controller) struct Limits<'a> {
     image: &'a Image,
-    partitions: usize,
+    partition_count: usize,
     partitions_max: Option<usize>,
-    /// The brokers whose count the request has changed.
-    replicas: BTreeMap<i32, usize>,
-    replicas_max: Option<usize>,
+    /// The replica count of each broker for which the request has changed it.
+    changed_replica_counts: BTreeMap<i32, usize>,
+    broker_replicas_max: Option<usize>,
 }
 
 impl<'a> Limits<'a> {
@@ -71,82 +69,98 @@ impl<'a> Limits<'a> {
         let limit = |key| SafeguardPolicy::of(view).value(key)?.parse().ok();
         Self {
             image: view.image,
-            partitions: view.image.partition_count(),
+            partition_count: view.image.partition_count(),
             partitions_max: limit(PARTITIONS_MAX),
-            replicas: BTreeMap::new(),
-            replicas_max: limit(BROKER_PARTITIONS_MAX),
+            changed_replica_counts: BTreeMap::new(),
+            broker_replicas_max: limit(BROKER_PARTITIONS_MAX),
         }
     }
 
-    /// Counts new partitions with these replicas, unless they exceed a limit.
+    /// Counts new partitions with these replica lists, or rejects them if they exceed a limit.
     pub(super) fn add<'b>(
         &mut self,
         topic: &str,
-        lists: impl ExactSizeIterator<Item = &'b [i32]>,
+        replica_lists: impl ExactSizeIterator<Item = &'b [i32]>,
     ) -> Result<(), ApiError> {
-        let (total, is_exempt) = (self.partitions + lists.len(), is_internal(topic));
+        let total = self.partition_count + replica_lists.len();
+        let is_exempt = is_internal(topic);
         if let Some(max) = self.partitions_max.filter(|max| total > *max && !is_exempt) {
-            return violation(format!(
+            return policy_violation(format!(
                 "The cluster would have {total} partitions, but {PARTITIONS_MAX} is {max}."
             ));
         }
-        self.add_replicas(lists.flatten().copied(), is_exempt)?;
-        self.partitions = total;
+
+        self.add_replicas(replica_lists.flatten().copied(), is_exempt)?;
+        self.partition_count = total;
         Ok(())
     }
 
+    /// Counts one more replica for each of `ids`, or rejects them all if a broker would exceed its
+    /// limit.
     fn add_replicas(
         &mut self,
         ids: impl Iterator<Item = i32>,
         is_exempt: bool,
     ) -> Result<(), ApiError> {
-        let Some(max) = self.replicas_max else {
+        let Some(max) = self.broker_replicas_max else {
             return Ok(());
         };
+
         let mut totals = BTreeMap::new();
-        ids.for_each(|id| *totals.entry(id).or_insert_with(|| self.count(id)) += 1);
-        if let Some((id, total)) = totals.iter().find(|it| *it.1 > max && !is_exempt) {
-            return violation(format!(
+        for id in ids {
+            *totals.entry(id).or_insert_with(|| self.replica_count(id)) += 1;
+        }
+
+        if !is_exempt && let Some((id, total)) = totals.iter().find(|(_, total)| **total > max) {
+            return policy_violation(format!(
                 "Broker {id} would have {total} replicas, but {BROKER_PARTITIONS_MAX} is {max}."
             ));
         }
-        self.replicas.extend(totals);
+        self.changed_replica_counts.extend(totals);
         Ok(())
     }
 
-    fn count(&self, id: i32) -> usize {
-        let changed = self.replicas.get(&id).copied();
+    fn replica_count(&self, id: i32) -> usize {
+        let changed = self.changed_replica_counts.get(&id).copied();
         changed.unwrap_or_else(|| self.image.kept_replicas(id))
     }
 
-    /// The brokers that a request drains: it takes all their replicas, or they are down, cordoned
-    /// or demoted. `moves` has each partition with its target.
+    /// The brokers that a request drains: it removes all their replicas, or it removes some and
+    /// they are down, cordoned or demoted. `reassignments` has each partition with its target
+    /// replicas.
     pub(in crate::controller) fn drained(
         &self,
         view: &View<'a>,
-        moves: impl Iterator<Item = (Partition<'a>, Vec<i32>)>,
+        reassignments: impl Iterator<Item = (Partition<'a>, Vec<i32>)>,
     ) -> Vec<i32> {
-        let (mut removed, rules) = (
-            BTreeMap::<i32, usize>::new(),
-            Rules::new(SafeguardPolicy::of(view)),
-        );
-        for (old, target) in moves.take_while(|_| self.replicas_max.is_some()) {
-            old.kept_replicas()
-                .filter(|id| !target.contains(id))
-                .for_each(|id| *removed.entry(id).or_default() += 1);
+        // Only the limit per broker makes an exception for drains.
+        if self.broker_replicas_max.is_none() {
+            return Vec::new();
         }
-        let works = |id| {
+
+        let mut removed_counts = BTreeMap::<i32, usize>::new();
+        for (old, target) in reassignments {
+            for id in old.kept_replicas().filter(|id| !target.contains(id)) {
+                *removed_counts.entry(id).or_default() += 1;
+            }
+        }
+
+        let rules = Rules::new(SafeguardPolicy::of(view));
+        let takes_replicas = |id| {
             view.image
                 .broker(NodeId(id))
-                .is_some_and(|it| it.is_active() && it.has_uncordoned_dir())
+                .is_some_and(|broker| broker.is_active() && broker.has_uncordoned_dir())
         };
-        removed.retain(|id, count| {
-            *count >= self.count(*id) || !works(*id) || rules.demoted.contains(*id)
+        removed_counts.retain(|id, removed| {
+            *removed >= self.replica_count(*id)
+                || !takes_replicas(*id)
+                || rules.demoted.contains(*id)
         });
-        removed.into_keys().collect()
+        removed_counts.into_keys().collect()
     }
 
-    /// Counts a reassignment, unless it exceeds a limit and is no part of a drain.
+    /// Counts a reassignment, or rejects it if it exceeds a limit. One that only moves replicas
+    /// away from `drained` brokers is never rejected.
     pub(in crate::controller) fn reassign(
         &mut self,
         topic: &str,
@@ -158,13 +172,15 @@ impl<'a> Limits<'a> {
             target
                 .iter()
                 .copied()
-                .filter(|id| !old.kept_replicas().any(|it| it == *id))
+                .filter(|id| !old.kept_replicas().any(|kept| kept == *id))
         };
         let removed = || old.kept_replicas().filter(|id| !target.contains(id));
+
         let is_drain = added().count() <= removed().filter(|id| drained.contains(id)).count();
         self.add_replicas(added(), is_drain || is_internal(topic))?;
         for id in removed() {
-            self.replicas.insert(id, self.count(id).saturating_sub(1));
+            self.changed_replica_counts
+                .insert(id, self.replica_count(id).saturating_sub(1));
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! The configuration of a new topic as its CreateTopics response shows it.
 //!
-//! Topics that set no key themselves share the values of the node and of the cluster. They are
-//! cached and computed again when one of these changes, not for each of thousands of topics.
+//! Topics without their own configs share the values of the node and of the cluster. These are
+//! cached, and computed again when one of them changes, not for each of thousands of topics.
 
 use std::collections::BTreeMap;
 
@@ -12,46 +12,50 @@ use crate::controller::View;
 use crate::controller::configs::topic::{self, Effective, Source};
 use crate::image::{ConfigMap, ConfigResource};
 
-/// The dynamic configurations of this node and of all brokers.
-type Layers = [Option<ConfigMap>; 2];
+/// The dynamic configs of this node and the cluster-wide broker defaults.
+type DynamicConfigs = [Option<ConfigMap>; 2];
 
-/// See the module.
+/// Caches the effective configs of a new topic that sets no config of its own.
 #[derive(Clone, Debug, Default)]
 pub struct TopicConfigCache {
-    cached: Option<(Layers, Vec<CreatableTopicConfigs>)>,
+    cached: Option<(DynamicConfigs, Vec<CreatableTopicConfigs>)>,
 }
 
 impl TopicConfigCache {
-    /// Every effective value of a new topic with these keys, in order of names.
+    /// All effective configs of a new topic that sets `overrides`, sorted by name.
     pub(super) fn describe(
         &mut self,
         view: &View<'_>,
-        own: &BTreeMap<&str, &str>,
+        overrides: &BTreeMap<&str, &str>,
     ) -> Vec<CreatableTopicConfigs> {
-        if !own.is_empty() {
-            return all(view, own);
+        if !overrides.is_empty() {
+            return effective_configs(view, overrides);
         }
+
         let node = view.image.node_config(view.settings.node_id);
         let cluster = view.image.config(&ConfigResource::all_brokers());
-        let layers = [node.cloned(), cluster.cloned()];
+        let dynamic_configs = [node.cloned(), cluster.cloned()];
         match &self.cached {
-            Some((cached, entries)) if *cached == layers => entries.clone(),
+            Some((cached, entries)) if *cached == dynamic_configs => entries.clone(),
             _ => {
-                let entries = all(view, own);
-                self.cached = Some((layers, entries.clone()));
+                let entries = effective_configs(view, overrides);
+                self.cached = Some((dynamic_configs, entries.clone()));
                 entries
             }
         }
     }
 }
 
-fn all(view: &View<'_>, own: &BTreeMap<&str, &str>) -> Vec<CreatableTopicConfigs> {
+fn effective_configs(
+    view: &View<'_>,
+    overrides: &BTreeMap<&str, &str>,
+) -> Vec<CreatableTopicConfigs> {
     let layers = topic::Layers::stored(view.image, view.settings);
-    let effective = topic::effective(layers, |key| own.get(key).copied());
-    effective.into_iter().map(entry).collect()
+    let effective = topic::effective(layers, |key| overrides.get(key).copied());
+    effective.into_iter().map(response_entry).collect()
 }
 
-fn entry(effective: Effective) -> CreatableTopicConfigs {
+fn response_entry(effective: Effective) -> CreatableTopicConfigs {
     // Most values are static defaults, which need no allocation.
     let value = match effective.source {
         Source::Default => effective.definition.default.map(StrBytes::from_static_str),

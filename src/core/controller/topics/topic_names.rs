@@ -1,20 +1,20 @@
-//! Valid topic names.
+//! Validates topic names, and shortens overlong ones for error messages.
 
 use std::borrow::Cow;
 
 use crate::types::topic_name::{LENGTH_MAX, is_legal};
 use crate::types::{ApiError, ErrorCode};
 
-/// Characters of an invalid name that the error message repeats.
+/// The most characters of an invalid name that the error message repeats.
 const SHOWN_LENGTH_MAX: usize = 1_000;
 
-/// The name for responses that repeat it for every partition; a name that is too long for a topic
-/// is cut.
+/// The name as an error message shows it. A name that is too long for a topic is truncated, because
+/// a response may repeat it for every partition.
 pub(in crate::controller) fn shown(name: &str) -> Cow<'_, str> {
-    cut(name, LENGTH_MAX)
+    truncated(name, LENGTH_MAX)
 }
 
-fn cut(name: &str, length: usize) -> Cow<'_, str> {
+fn truncated(name: &str, length: usize) -> Cow<'_, str> {
     match name.char_indices().nth(length) {
         Some((end, _)) => Cow::Owned(format!("{}...", &name[..end])),
         None => Cow::Borrowed(name),
@@ -26,15 +26,16 @@ fn cut(name: &str, length: usize) -> Cow<'_, str> {
 /// # Errors
 /// `INVALID_TOPIC_EXCEPTION` with Kafka's message.
 pub(in crate::controller) fn check(name: &str) -> Result<(), ApiError> {
-    let too_long = name.encode_utf16().nth(LENGTH_MAX).is_some();
-    let name = cut(name, SHOWN_LENGTH_MAX);
+    let is_too_long = name.encode_utf16().nth(LENGTH_MAX).is_some();
+    let name = truncated(name, SHOWN_LENGTH_MAX);
+
     let reason = if name.is_empty() {
         "the empty string is not allowed".into()
     } else if name == "." {
         "'.' is not allowed".into()
     } else if name == ".." {
         "'..' is not allowed".into()
-    } else if too_long {
+    } else if is_too_long {
         format!("the length of '{name}' is longer than the max allowed length {LENGTH_MAX}")
     } else if !name.bytes().all(is_legal) {
         format!(
