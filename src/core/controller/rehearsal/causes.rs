@@ -1,9 +1,9 @@
-//! From records back to the request that caused them.
+//! Infers from the records of a decision which request has caused them.
 
 use kafka_protocol::messages as km;
 use km::{BrokerId, TopicName};
 
-use super::logged::{Written, key_of, partition_of};
+use super::logged::{LoggedRecord, changed_partition};
 use crate::controller::configs::own;
 use crate::controller::partitions::partition_change::NO_LEADER_CHANGE;
 use crate::controller::safeguards::SafeguardPolicy;
@@ -18,16 +18,18 @@ use crate::records::{
 };
 use crate::types::{NodeId, Offset, Uuid};
 
+// The reasons that the report gives for decisions that cannot be compared.
 pub(super) const CUT_SHORT: &str =
     "the decision's records are cut off by a leader change or by the end of the log";
-pub(super) const RANDOM: &str = "replica placement is random";
-pub(super) const UNKNOWN: &str = "the log does not show the cause";
-const SICK: &str = "the log does not contain the evidence that a broker was sick";
-const NO_CHOICE: &str = "ACLs, quotas, credentials, features and controllers are not rehearsed";
+pub(super) const RANDOM_PLACEMENT: &str = "replica placement is random";
+pub(super) const UNKNOWN_CAUSE: &str = "the log does not show the cause";
+const SICK_BROKER: &str = "the log does not contain the evidence that a broker was sick";
+const NOT_REHEARSED: &str = "ACLs, quotas, credentials, features and controllers are not rehearsed";
 
+/// A request with its API version.
 pub(super) type VersionedRequest = (i16, Request);
 
-/// Why a controller wrote records.
+/// The kind of request or event for which a controller wrote records. The numbers are broker ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Cause {
     Fence(i32),
@@ -45,154 +47,201 @@ pub(super) enum Cause {
     Configure,
 }
 
-/// No rule applies before the log has a `metadata.version`.
+/// Whether the log has no `metadata.version` yet. Its records so far are then bootstrap records,
+/// which no request has caused.
 pub(super) fn is_bootstrap(image: &Image) -> bool {
     image.settled().features().metadata_version().is_none()
 }
 
-/// Whether the change is a failover from a listed broker, or its trial.
+/// Whether the change moves leadership away from a broker that is listed as sick, or gives it a
+/// partition for its probation.
 fn moves_sick_leader(image: &Image, change: &PartitionChangeRecord) -> bool {
     let sick = SafeguardPolicy::sick_brokers(image);
-    let old = partition_of(image, key_of(change)).filter(|_| change.leader >= 0);
-    old.is_some_and(|old| sick.contains(old.leader()) || sick.contains(change.leader))
+    change.leader >= 0
+        && changed_partition(image, change)
+            .is_some_and(|old| sick.contains(old.leader()) || sick.contains(change.leader))
 }
 
-/// Whether `next` is of the same decision as `earlier`; for changes of partitions, perhaps.
-pub(super) fn belongs_to(earlier: &[Written], next: &Record, batch_start: Offset) -> bool {
-    let mut records = earlier.iter().map(|it| &it.1.record);
-    let is_last_partition =
-        matches!(earlier.last(), Some((_, it)) if matches!(it.record, Record::Partition(_)));
-    match (records.clone().next(), next) {
-        (Some(Record::PartitionChange(_)), Record::PartitionChange(_)) => true,
-        (Some(Record::Topic(topic)), Record::Partition(it)) => it.topic_id == topic.topic_id,
-        (Some(Record::Topic(topic)), Record::Config(it)) => {
-            !is_last_partition
-                && it.resource_type == configs::TOPIC
-                && it.resource_name == topic.name
+/// Whether `next` belongs to the same decision as the `earlier` records. Consecutive partition
+/// changes always pass, although they may turn out to be separate decisions.
+pub(super) fn continues_decision(
+    earlier: &[LoggedRecord],
+    next: &Record,
+    batch_start: Offset,
+) -> bool {
+    let Some(first) = earlier.first() else {
+        return false;
+    };
+
+    // A new topic is a TopicRecord, then its configs, and then its partitions.
+    let follows_partition = earlier
+        .last()
+        .is_some_and(|last| matches!(last.record(), Record::Partition(_)));
+    match (first.record(), next) {
+        (Record::PartitionChange(_), Record::PartitionChange(_)) => true,
+        (Record::Topic(topic), Record::Partition(partition)) => {
+            partition.topic_id == topic.topic_id
         }
-        (Some(Record::Topic(_)), Record::ClearElr(_)) => !is_last_partition,
-        (Some(Record::Partition(first)), Record::Partition(it)) => it.topic_id == first.topic_id,
-        (Some(Record::Config(first)), Record::Config(it)) => {
-            (first.resource_type, &first.resource_name) == (it.resource_type, &it.resource_name)
-                && earlier[0].0 >= batch_start
-                && !records.any(|old| matches!(old, Record::Config(old) if old.name == it.name))
+        (Record::Topic(topic), Record::Config(config)) => {
+            !follows_partition
+                && config.resource_type == configs::TOPIC
+                && config.resource_name == topic.name
+        }
+        (Record::Topic(_), Record::ClearElr(_)) => !follows_partition,
+        (Record::Partition(first_partition), Record::Partition(partition)) => {
+            partition.topic_id == first_partition.topic_id
+        }
+        // One config change is in one batch, and sets each config of its resource only once.
+        (Record::Config(first_config), Record::Config(config)) => {
+            first_config.resource_type == config.resource_type
+                && first_config.resource_name == config.resource_name
+                && first.offset >= batch_start
+                && !configs_in(earlier).any(|other| other.name == config.name)
         }
         _ => false,
     }
 }
 
-/// Takes from the log what a controller is free to choose: ids, and the order of configurations.
-/// Leaves out what kraftd writes only as a reminder for the brokers.
-pub(super) fn comparable(mut own: Vec<VersionedRecord>, log: &[Written]) -> Vec<VersionedRecord> {
-    let position = |it: &ConfigRecord| configs_in(log).position(|other| other.name == it.name);
-    for record in &mut own {
-        match (&mut record.record, &log[0].1.record) {
-            (Record::Topic(it), Record::Topic(topic)) => it.topic_id = topic.topic_id,
-            (Record::Partition(it), Record::Topic(topic)) => it.topic_id = topic.topic_id,
-            (Record::RegisterBroker(it), Record::RegisterBroker(other)) => {
-                it.broker_epoch = other.broker_epoch;
+/// Makes the records that kraftd has `decided` comparable with those in the `log`. It copies from
+/// the log what a controller is free to choose: ids, and the order of configs. It leaves out what
+/// kraftd writes only as a reminder for the brokers.
+pub(super) fn normalize(
+    mut decided: Vec<VersionedRecord>,
+    log: &[LoggedRecord],
+) -> Vec<VersionedRecord> {
+    let first_logged = log[0].record();
+    for versioned in &mut decided {
+        match (&mut versioned.record, first_logged) {
+            (Record::Topic(topic), Record::Topic(logged)) => topic.topic_id = logged.topic_id,
+            (Record::Partition(partition), Record::Topic(logged)) => {
+                partition.topic_id = logged.topic_id
             }
+            (Record::RegisterBroker(broker), Record::RegisterBroker(logged)) => {
+                broker.broker_epoch = logged.broker_epoch;
+            }
+            // kraftd repeats the directories in an ISR change to prompt a broker's report.
             (Record::PartitionChange(change), Record::PartitionChange(logged))
-                if change.replicas.is_none() && logged.directories.is_none() =>
+                if change.replicas.is_none()
+                    && logged.directories.is_none()
+                    && change.isr.is_some() =>
             {
-                change.directories.take_if(|_| change.isr.is_some());
+                change.directories = None;
             }
             _ => {}
         }
     }
-    let (_, first) = &log[0];
-    own.retain(|written| match (&first.record, &written.record) {
-        // These follow all resources of a request, whose bounds the log does not show.
+
+    decided.retain(|versioned| match (first_logged, &versioned.record) {
+        // ClearElrRecords follow all resources of a request, whose bounds the log does not show.
         (Record::Config(_), Record::ClearElr(_)) => false,
-        (Record::Topic(_) | Record::RemoveTopic(_), Record::Config(setting)) => {
-            setting.value.is_some()
+        // Only kraftd deletes the configs of a deleted topic one by one.
+        (Record::Topic(_) | Record::RemoveTopic(_), Record::Config(config)) => {
+            config.value.is_some()
         }
         _ => true,
     });
-    let is_config = |it: &VersionedRecord| matches!(it.record, Record::Config(_));
-    for run in own.chunk_by_mut(|a, b| is_config(a) && is_config(b)) {
-        run.sort_by_key(|it| match &it.record {
-            Record::Config(it) => position(it),
+
+    let is_config = |versioned: &VersionedRecord| matches!(versioned.record, Record::Config(_));
+    for config_records in decided.chunk_by_mut(|a, b| is_config(a) && is_config(b)) {
+        config_records.sort_by_key(|versioned| match &versioned.record {
+            Record::Config(config) => configs_in(log).position(|logged| logged.name == config.name),
             _ => None,
         });
     }
-    own
+    decided
 }
 
 impl Cause {
-    pub(super) fn of_broker(record: &Record) -> Option<Self> {
+    /// The cause of a record that changes a broker's registration, or `None` for any other record.
+    pub(super) fn of_broker_record(record: &Record) -> Option<Self> {
         Some(match record {
-            Record::RegisterBroker(it) => Self::Register(it.broker_id),
-            Record::UnregisterBroker(it) => Self::Unregister(it.broker_id),
-            Record::BrokerRegistrationChange(it) => match it.fenced {
-                1 => Self::Fence(it.broker_id),
-                -1 => Self::Unfence(it.broker_id),
-                _ if it.in_controlled_shutdown == 1 => Self::ShutDown(it.broker_id),
-                _ if !it.log_dirs.is_empty() => Self::LoseDirectories(it.broker_id),
+            Record::RegisterBroker(broker) => Self::Register(broker.broker_id),
+            Record::UnregisterBroker(broker) => Self::Unregister(broker.broker_id),
+            Record::BrokerRegistrationChange(change) => match change.fenced {
+                1 => Self::Fence(change.broker_id),
+                -1 => Self::Unfence(change.broker_id),
+                _ if change.in_controlled_shutdown == 1 => Self::ShutDown(change.broker_id),
+                _ if !change.log_dirs.is_empty() => Self::LoseDirectories(change.broker_id),
                 _ => return None,
             },
             _ => return None,
         })
     }
 
-    /// The error is why the records cannot be compared; `None` if they are no decision.
-    pub(super) fn of(image: &Image, records: &[Written]) -> Result<Self, Option<&'static str>> {
-        let first = &records[0].1.record;
+    /// Infers the cause of the records of one decision. The error is the reason why they cannot be
+    /// compared, or `None` if they are not a decision at all.
+    pub(super) fn of(
+        image: &Image,
+        records: &[LoggedRecord],
+    ) -> Result<Self, Option<&'static str>> {
+        let first = records[0].record();
+
         match first {
             _ if is_bootstrap(image) || first.is_transaction_mark() => Err(None),
             Record::ProducerIds(_) | Record::ClearElr(_) => Err(None),
             _ if leftovers::is_removal(image, first) => Err(None),
             _ if image.open_transaction().is_some() => Err(Some("they are inside a transaction")),
-            Record::PartitionChange(it) if moves_sick_leader(image, it) => Err(Some(SICK)),
-            Record::Config(it) if it.name == SICK_BROKERS => Err(Some(SICK)),
-            Record::PartitionChange(it) => {
-                let old = partition_of(image, key_of(it));
-                old.and_then(|old| Self::of_change(old, it))
-                    .ok_or(Some(UNKNOWN))
+            Record::PartitionChange(change) if moves_sick_leader(image, change) => {
+                Err(Some(SICK_BROKER))
+            }
+            Record::Config(config) if config.name == SICK_BROKERS => Err(Some(SICK_BROKER)),
+            Record::PartitionChange(change) => {
+                let old = changed_partition(image, change);
+                old.and_then(|old| Self::of_partition_change(old, change))
+                    .ok_or(Some(UNKNOWN_CAUSE))
             }
             Record::Topic(_) if records.len() == 1 => Err(Some(CUT_SHORT)),
             Record::Topic(_) => Ok(Self::CreateTopic),
-            Record::Partition(_) => Err(Some(RANDOM)),
+            Record::Partition(_) => Err(Some(RANDOM_PLACEMENT)),
             Record::RemoveTopic(_) => Ok(Self::DeleteTopic),
-            Record::Config(_) if configs_in(records).any(|it| own::is_apart(image, &it.name)) => {
+            Record::Config(_)
+                if configs_in(records).any(|config| own::is_apart(image, &config.name)) =>
+            {
                 Err(Some("kraftd stores kraftd-specific configs separately"))
             }
             Record::Config(_) => Ok(Self::Configure),
-            _ => Err(Some(NO_CHOICE)),
+            _ => Err(Some(NOT_REHEARSED)),
         }
     }
 
-    fn of_change(old: Partition<'_>, it: &PartitionChangeRecord) -> Option<Self> {
-        let has_other_leader = ![NO_LEADER_CHANGE, old.leader()].contains(&it.leader);
-        let loses_leader = it
+    /// Infers the cause of a partition change that is a decision by itself.
+    fn of_partition_change(old: Partition<'_>, change: &PartitionChangeRecord) -> Option<Self> {
+        let has_other_leader = ![NO_LEADER_CHANGE, old.leader()].contains(&change.leader);
+        let loses_leader = change
             .isr
             .as_ref()
             .is_some_and(|isr| !isr.contains(&old.leader()));
-        if it.replicas.is_some() || it.adding_replicas.is_some() || it.removing_replicas.is_some() {
+
+        if change.replicas.is_some()
+            || change.adding_replicas.is_some()
+            || change.removing_replicas.is_some()
+        {
             Some(Self::Reassign)
-        } else if let Some(directories) = &it.directories
+        } else if let Some(directories) = &change.directories
             && directories[..] != old.directories()[..]
         {
-            let mut all = old.replicas().iter().zip(directories);
-            let moved = all.find(|(id, new)| old.directory_of(**id) != Some(**new))?;
-            Some(Self::AssignDirectory(*moved.0, *moved.1))
+            let mut assignments = old.replicas().iter().zip(directories);
+            let (broker, directory) =
+                assignments.find(|(id, new)| old.directory_of(**id) != Some(**new))?;
+            Some(Self::AssignDirectory(*broker, *directory))
         } else if has_other_leader {
-            let is_election = it.leader >= 0 && (old.leader() < 0 || !loses_leader);
+            let is_election = change.leader >= 0 && (old.leader() < 0 || !loses_leader);
             is_election.then_some(Self::Elect)
         } else {
-            let is_report = it.isr.is_some()
-                || it.eligible_leader_replicas.is_some()
-                || it.leader_recovery_state >= 0;
-            (is_report && old.leader() >= 0).then_some(Self::AlterIsr)
+            let is_isr_report = change.isr.is_some()
+                || change.eligible_leader_replicas.is_some()
+                || change.leader_recovery_state >= 0;
+            (is_isr_report && old.leader() >= 0).then_some(Self::AlterIsr)
         }
     }
 
-    /// Whether the record of the broker comes before those of its partitions.
-    pub(super) const fn comes_first(self) -> bool {
+    /// Whether the record that changes the broker's registration precedes the partition changes of
+    /// the same decision.
+    pub(super) const fn has_broker_record_first(self) -> bool {
         matches!(self, Self::Unfence(_) | Self::ShutDown(_))
     }
 
-    /// Whether a change before the record of the broker can be of this decision.
+    /// Whether a partition change that precedes the broker's record can belong to this decision.
     pub(super) fn may_precede(self, change: &PartitionChangeRecord) -> bool {
         match self {
             Self::Register(id) if change.leader == id => true,
@@ -204,24 +253,28 @@ impl Cause {
         }
     }
 
-    /// Whether a change must have a request of its own: it moves a replica to another directory, or
-    /// a leader reports on another follower than the broker of this decision.
+    /// Whether a partition change cannot belong to this decision, but needs a request of its own:
+    /// it moves a replica to another directory, or its ISR differs in more than this decision's
+    /// broker.
     pub(super) fn excludes(self, image: &Image, change: &PartitionChangeRecord) -> bool {
-        let Some(old) = partition_of(image, key_of(change)) else {
+        let Some(old) = changed_partition(image, change) else {
             return false;
         };
-        match (Self::of_change(old, change), &change.isr) {
+        match (Self::of_partition_change(old, change), &change.isr) {
             (Some(Self::AssignDirectory(..)), _) => true,
             (Some(Self::AlterIsr), Some(isr)) => {
-                let others = old.isr().iter().filter(|id| Some(**id) != self.leaving());
-                others.ne(isr)
+                let remaining_isr = old
+                    .isr()
+                    .iter()
+                    .filter(|id| Some(**id) != self.leaving_broker());
+                remaining_isr.ne(isr)
             }
             _ => false,
         }
     }
 
-    /// The broker that leaves its partitions.
-    const fn leaving(self) -> Option<i32> {
+    /// The broker that leaves its ISRs in this decision, if there is one.
+    const fn leaving_broker(self) -> Option<i32> {
         match self {
             Self::Fence(id)
             | Self::ShutDown(id)
@@ -232,131 +285,168 @@ impl Cause {
         }
     }
 
-    /// Whether a change next to the record of the broker is of this decision, whatever kraftd does.
+    /// Whether a partition change next to the broker's record belongs to this decision, even if
+    /// kraftd does not make that change.
     pub(super) fn concerns(self, old: Partition<'_>, change: &PartitionChangeRecord) -> bool {
-        let leaves = |id| {
+        let is_removed = |id| {
             let lists = [
                 (old.isr(), &change.isr),
                 (old.elr(), &change.eligible_leader_replicas),
             ];
-            let is_out = |new: &Vec<i32>| !new.contains(&id);
+            let lacks_broker = |new: &Vec<i32>| !new.contains(&id);
             (old.leader() == id && change.leader == -1)
                 || lists
                     .iter()
-                    .any(|(old, new)| old.contains(&id) && new.as_ref().is_some_and(is_out))
+                    .any(|(old, new)| old.contains(&id) && new.as_ref().is_some_and(lacks_broker))
         };
+
         match self {
             Self::Unfence(id) | Self::Register(id) if change.leader == id => old.leader() < 0,
-            _ => self.leaving().is_some_and(leaves),
+            _ => self.leaving_broker().is_some_and(is_removed),
         }
     }
 
     /// The requests that can have caused the records, the most likely one first.
-    pub(super) fn requests(self, image: &Image, records: &[Written]) -> Vec<VersionedRequest> {
-        let epoch = |id| image.broker(NodeId(id)).map_or(-1, |it| it.epoch.0);
-        match (self, &records[0].1.record) {
-            (_, Record::BrokerRegistrationChange(it)) => {
-                vec![heartbeat(image, it)]
-            }
-            // The log does not say whether the last shutdown was clean.
-            (_, Record::RegisterBroker(it)) => {
-                Vec::from([epoch(it.broker_id), -1].map(|previous| registration(it, previous)))
+    pub(super) fn requests(self, image: &Image, records: &[LoggedRecord]) -> Vec<VersionedRequest> {
+        match (self, records[0].record()) {
+            (_, Record::BrokerRegistrationChange(change)) => vec![heartbeat_request(image, change)],
+            // The log does not say whether the last shutdown was clean, so both cases are tried.
+            (_, Record::RegisterBroker(broker)) => {
+                let previous_epochs = [broker_epoch(image, broker.broker_id), -1];
+                Vec::from(previous_epochs.map(|epoch| registration_request(broker, epoch)))
             }
             (Self::Unregister(id), _) => {
                 let request = km::UnregisterBrokerRequest::default().with_broker_id(BrokerId(id));
                 vec![(0, Request::UnregisterBroker(request))]
             }
-            (_, Record::PartitionChange(it)) => {
-                let found = image
-                    .topic_by_id(it.topic_id)
-                    .zip(partition_of(image, key_of(it)));
-                let (topic, old) = found.expect("the change has a cause");
-                let name = || TopicName(text(topic.name()));
-                let isr = it.isr.as_deref().unwrap_or_else(|| old.isr());
-                let report = |isr: &[i32]| alter_isr(old, it, isr, epoch(old.leader()));
-                match self {
-                    Self::AssignDirectory(id, directory) => {
-                        vec![assign_directory(it, (id, epoch(id)), directory)]
-                    }
-                    Self::Elect => vec![elect(name(), it.partition_id, old.leader() < 0)],
-                    Self::Reassign => {
-                        let all = it.replicas.as_deref().unwrap_or_else(|| old.replicas());
-                        let removing = it
-                            .removing_replicas
-                            .as_deref()
-                            .unwrap_or_else(|| old.removing());
-                        let target = all.iter().filter(|id| !removing.contains(id));
-                        let reassign = |target| reassign(name(), it.partition_id, target);
-                        // The leader reports the last added replica before the others leave.
-                        let leaving = old.isr().iter().filter(|id| old.removing().contains(id));
-                        let before = Vec::from_iter(leaving.chain(isr).copied());
-                        let mut found =
-                            vec![reassign(Some(target.copied().map(BrokerId).collect()))];
-                        if old.reassigning() {
-                            found.splice(..0, (old.leader() >= 0).then(|| report(&before)));
-                            // The lists of the earlier reassignment may have stayed.
-                            let whole = all.iter().copied().map(BrokerId).collect();
-                            found.extend([reassign(None), reassign(Some(whole))]);
-                        }
-                        found
-                    }
-                    _ => vec![report(isr)],
-                }
-            }
-            (_, Record::Topic(it)) => vec![create_topic(&it.name, records)],
-            (_, Record::RemoveTopic(it)) => {
+            (_, Record::PartitionChange(change)) => self.partition_requests(image, change),
+            (_, Record::Topic(topic)) => vec![create_topic_request(&topic.name, records)],
+            (_, Record::RemoveTopic(removal)) => {
                 let topic = km::delete_topics_request::DeleteTopicState::default();
-                let topic = topic.with_name(None).with_topic_id(it.topic_id);
+                let topic = topic.with_name(None).with_topic_id(removal.topic_id);
                 let request = km::DeleteTopicsRequest::default().with_topics(vec![topic]);
                 vec![(6, Request::DeleteTopics(request))]
             }
-            (_, Record::Config(it)) => vec![configure(it, records)],
+            (_, Record::Config(config)) => vec![alter_configs_request(config, records)],
             _ => Vec::new(),
+        }
+    }
+
+    /// The requests that can have caused a single partition change, the most likely one first.
+    fn partition_requests(
+        self,
+        image: &Image,
+        change: &PartitionChangeRecord,
+    ) -> Vec<VersionedRequest> {
+        let topic_and_state = image
+            .topic_by_id(change.topic_id)
+            .zip(changed_partition(image, change));
+        let (topic, old) = topic_and_state.expect("the change has a cause");
+        let topic_name = || TopicName(text(topic.name()));
+        let isr = change.isr.as_deref().unwrap_or_else(|| old.isr());
+        let report_isr = |isr: &[i32]| {
+            alter_partition_request(old, change, isr, broker_epoch(image, old.leader()))
+        };
+
+        match self {
+            Self::AssignDirectory(id, directory) => {
+                vec![assign_directory_request(
+                    change,
+                    id,
+                    broker_epoch(image, id),
+                    directory,
+                )]
+            }
+            Self::Elect => vec![election_request(
+                topic_name(),
+                change.partition_id,
+                old.leader() < 0,
+            )],
+            Self::Reassign => {
+                let replicas = change.replicas.as_deref().unwrap_or_else(|| old.replicas());
+                let removing = change
+                    .removing_replicas
+                    .as_deref()
+                    .unwrap_or_else(|| old.removing());
+                let target = replicas.iter().filter(|id| !removing.contains(id));
+                let reassign_to =
+                    |target| reassignment_request(topic_name(), change.partition_id, target);
+                let start = reassign_to(Some(target.copied().map(BrokerId).collect()));
+                if !old.reassigning() {
+                    return vec![start];
+                }
+
+                // A running reassignment usually ends with an ISR change: the leader reports the
+                // last added replica while those to be removed are still in the ISR.
+                let mut requests = Vec::new();
+                if old.leader() >= 0 {
+                    let leaving = old.isr().iter().filter(|id| old.removing().contains(id));
+                    requests.push(report_isr(&Vec::from_iter(leaving.chain(isr).copied())));
+                }
+
+                // It may also have been replaced or cancelled. The lists of a replaced reassignment
+                // may have stayed, so that all replicas are the target.
+                let all_replicas = replicas.iter().copied().map(BrokerId).collect();
+                requests.extend([start, reassign_to(None), reassign_to(Some(all_replicas))]);
+                requests
+            }
+            _ => vec![report_isr(isr)],
         }
     }
 }
 
-fn configs_in(records: &[Written]) -> impl Iterator<Item = &ConfigRecord> {
-    records.iter().filter_map(|it| match &it.1.record {
-        Record::Config(it) => Some(it),
+/// The epoch of broker `id`, or -1 if it is not registered.
+fn broker_epoch(image: &Image, id: i32) -> i64 {
+    image.broker(NodeId(id)).map_or(-1, |broker| broker.epoch.0)
+}
+
+fn configs_in(records: &[LoggedRecord]) -> impl Iterator<Item = &ConfigRecord> {
+    records.iter().filter_map(|logged| match logged.record() {
+        Record::Config(config) => Some(config),
         _ => None,
     })
 }
 
-fn heartbeat(image: &Image, change: &BrokerRegistrationChangeRecord) -> VersionedRequest {
+/// The heartbeat that asks for this change of a broker's registration.
+fn heartbeat_request(image: &Image, change: &BrokerRegistrationChangeRecord) -> VersionedRequest {
     let broker = image.broker(NodeId(change.broker_id));
-    let is_fenced = broker.is_some_and(|it| it.fenced);
-    let known = broker.iter().flat_map(|it| it.directories.iter().copied());
-    let lost = known.filter(|id| !change.log_dirs.is_empty() && !change.log_dirs.contains(id));
+    let is_fenced = broker.is_some_and(|broker| broker.fenced);
+    let registered_directories = broker
+        .iter()
+        .flat_map(|broker| broker.directories.iter().copied());
+    let failed_directories = registered_directories
+        .filter(|id| !change.log_dirs.is_empty() && !change.log_dirs.contains(id));
+
     let request = BrokerHeartbeatRequest {
         broker_id: change.broker_id,
         broker_epoch: change.broker_epoch,
         current_metadata_offset: i64::MAX,
         want_fence: change.fenced == 1 || (change.fenced == 0 && is_fenced),
         want_shut_down: change.in_controlled_shutdown == 1 || (change.fenced == 1 && is_fenced),
-        offline_log_dirs: lost.collect(),
+        offline_log_dirs: failed_directories.collect(),
         cordoned_log_dirs: None,
         ..BrokerHeartbeatRequest::default()
     };
     (2, Request::BrokerHeartbeat(request))
 }
 
-fn registration(record: &RegisterBrokerRecord, previous_epoch: i64) -> VersionedRequest {
+fn registration_request(record: &RegisterBrokerRecord, previous_epoch: i64) -> VersionedRequest {
     use km::broker_registration_request::{Feature, Listener};
-    let listeners = record.end_points.iter().map(|it| {
+    let listeners = record.end_points.iter().map(|endpoint| {
         let listener = Listener::default()
-            .with_name(text(&it.name))
-            .with_host(text(&it.host));
+            .with_name(text(&endpoint.name))
+            .with_host(text(&endpoint.host));
         listener
-            .with_port(it.port)
-            .with_security_protocol(it.security_protocol)
+            .with_port(endpoint.port)
+            .with_security_protocol(endpoint.security_protocol)
     });
-    let features = record.features.iter().map(|it| {
+    let features = record.features.iter().map(|feature| {
         Feature::default()
-            .with_name(text(&it.name))
-            .with_min_supported_version(it.min_supported_version)
-            .with_max_supported_version(it.max_supported_version)
+            .with_name(text(&feature.name))
+            .with_min_supported_version(feature.min_supported_version)
+            .with_max_supported_version(feature.max_supported_version)
     });
+
     let request = km::BrokerRegistrationRequest::default()
         .with_broker_id(BrokerId(record.broker_id))
         .with_incarnation_id(record.incarnation_id)
@@ -369,14 +459,14 @@ fn registration(record: &RegisterBrokerRecord, previous_epoch: i64) -> Versioned
     (4, Request::BrokerRegistration(request))
 }
 
-fn alter_isr(
+fn alter_partition_request(
     old: Partition<'_>,
     change: &PartitionChangeRecord,
     isr: &[i32],
     epoch: i64,
 ) -> VersionedRequest {
     use km::alter_partition_request::{PartitionData, TopicData};
-    let recovery = Some(change.leader_recovery_state).filter(|it| *it >= 0);
+    let recovery = Some(change.leader_recovery_state).filter(|state| *state >= 0);
     let partition = PartitionData::default()
         .with_partition_index(change.partition_id)
         .with_leader_epoch(old.leader_epoch())
@@ -391,14 +481,15 @@ fn alter_isr(
     (2, Request::AlterPartition(request))
 }
 
-fn assign_directory(
-    it: &PartitionChangeRecord,
-    (id, epoch): (i32, i64),
+fn assign_directory_request(
+    change: &PartitionChangeRecord,
+    id: i32,
+    epoch: i64,
     directory: Uuid,
 ) -> VersionedRequest {
     use km::assign_replicas_to_dirs_request::{DirectoryData, PartitionData, TopicData};
-    let partition = PartitionData::default().with_partition_index(it.partition_id);
-    let topic = TopicData::default().with_topic_id(it.topic_id);
+    let partition = PartitionData::default().with_partition_index(change.partition_id);
+    let topic = TopicData::default().with_topic_id(change.topic_id);
     let topics = vec![topic.with_partitions(vec![partition])];
     let request = km::AssignReplicasToDirsRequest::default()
         .with_broker_id(BrokerId(id))
@@ -411,15 +502,21 @@ fn assign_directory(
     (0, Request::AssignReplicasToDirs(request))
 }
 
-fn elect(topic: TopicName, index: i32, is_unclean: bool) -> VersionedRequest {
-    let named = km::elect_leaders_request::TopicPartitions::default().with_topic(topic);
+fn election_request(topic: TopicName, index: i32, is_unclean: bool) -> VersionedRequest {
+    let partitions = km::elect_leaders_request::TopicPartitions::default().with_topic(topic);
     let request = km::ElectLeadersRequest::default()
         .with_election_type(is_unclean.into())
-        .with_topic_partitions(Some(vec![named.with_partitions(vec![index])]));
+        .with_topic_partitions(Some(vec![partitions.with_partitions(vec![index])]));
     (2, Request::ElectLeaders(request))
 }
 
-fn reassign(topic: TopicName, index: i32, target: Option<Vec<BrokerId>>) -> VersionedRequest {
+/// The request that reassigns one partition to `target`, or cancels its reassignment if that is
+/// `None`.
+fn reassignment_request(
+    topic: TopicName,
+    index: i32,
+    target: Option<Vec<BrokerId>>,
+) -> VersionedRequest {
     use km::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
     let partition = ReassignablePartition::default().with_partition_index(index);
     let topic = ReassignableTopic::default().with_name(topic);
@@ -428,23 +525,25 @@ fn reassign(topic: TopicName, index: i32, target: Option<Vec<BrokerId>>) -> Vers
     (1, Request::AlterPartitionReassignments(request))
 }
 
-/// With the placement of the log.
-fn create_topic(name: &str, records: &[Written]) -> VersionedRequest {
+/// The request that creates the topic in `records`. Automatic placement is random, so the request
+/// assigns the replicas that the log has.
+fn create_topic_request(name: &str, records: &[LoggedRecord]) -> VersionedRequest {
     use km::create_topics_request::{
         CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
     };
-    let assignments = records.iter().filter_map(|it| match &it.1.record {
-        Record::Partition(it) => Some(
+    let assignments = records.iter().filter_map(|logged| match logged.record() {
+        Record::Partition(partition) => Some(
             CreatableReplicaAssignment::default()
-                .with_partition_index(it.partition_id)
-                .with_broker_ids(it.replicas.iter().copied().map(BrokerId).collect()),
+                .with_partition_index(partition.partition_id)
+                .with_broker_ids(partition.replicas.iter().copied().map(BrokerId).collect()),
         ),
         _ => None,
     });
-    let configs = configs_in(records).map(|it| {
-        let config = CreatableTopicConfig::default().with_name(text(&it.name));
-        config.with_value(it.value.as_deref().map(text))
+    let configs = configs_in(records).map(|record| {
+        let config = CreatableTopicConfig::default().with_name(text(&record.name));
+        config.with_value(record.value.as_deref().map(text))
     });
+
     let topic = CreatableTopic::default()
         .with_name(TopicName(text(name)))
         .with_num_partitions(-1)
@@ -457,13 +556,14 @@ fn create_topic(name: &str, records: &[Written]) -> VersionedRequest {
     )
 }
 
-fn configure(first: &ConfigRecord, records: &[Written]) -> VersionedRequest {
+/// The request that makes the config changes in `records`, all for the resource of `first`.
+fn alter_configs_request(first: &ConfigRecord, records: &[LoggedRecord]) -> VersionedRequest {
     use km::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-    let configs = configs_in(records).map(|it| {
+    let configs = configs_in(records).map(|record| {
         AlterableConfig::default()
-            .with_name(text(&it.name))
-            .with_config_operation(it.value.is_none().into())
-            .with_value(it.value.as_deref().map(text))
+            .with_name(text(&record.name))
+            .with_config_operation(record.value.is_none().into())
+            .with_value(record.value.as_deref().map(text))
     });
     let resource = AlterConfigsResource::default()
         .with_resource_type(first.resource_type)

@@ -4,9 +4,10 @@
 //! have caused them, and [`super::decide`] gets that request with the image before it. No rule of
 //! the controller is repeated here.
 //!
-//! Nothing marks the ends of a decision. A change of a broker has its partitions before its own
-//! record (fencing, registration, removal, lost directories) or after it (unfencing, shutdown).
-//! Every other change of a partition is a decision by itself.
+//! Nothing in the log marks where a decision starts or ends. In a decision about a broker, the
+//! partition changes come before the broker's own record (fencing, registration, removal, failed
+//! directories) or after it (unfencing, shutdown). Every other partition change is a decision by
+//! itself.
 
 mod causes;
 mod logged;
@@ -19,7 +20,9 @@ use std::cmp::Reverse;
 use indexmap::{IndexMap, IndexSet};
 
 use self::causes::Cause;
-use self::logged::{Key, Written, change_of, key_of, partition_of};
+use self::logged::{
+    LoggedRecord, TopicIdPartition, as_partition_change, changed_partition, partition_key,
+};
 pub use self::report::{Counts, Difference, Report};
 use super::brokers::handover::Handovers;
 use super::brokers::sessions::Sessions;
@@ -33,72 +36,110 @@ use crate::records::rescue::Rescue;
 use crate::records::{Record, VersionedRecord};
 use crate::types::{NodeId, Now, Offset};
 
-/// kraftd writes a large decision in steps of at least so many records, with no-op records between.
-const STEP_MIN: usize = 1_000;
+/// kraftd writes a large decision in steps of at least this many records, with NoOpRecords between
+/// them.
+const STEP_RECORDS_MIN: usize = 1_000;
 
-/// The records of kraftd, or why it refuses the request.
-type Decided = Result<Vec<VersionedRecord>, String>;
+/// The records that kraftd writes for a request, or the error with which it rejects the request.
+type KraftdResult = Result<Vec<VersionedRecord>, String>;
 
-/// A change of a broker, with the changes of partitions that kraftd expects and the log still owes.
-struct Open {
+/// A decision about a broker, for which further partition changes may follow in the log.
+struct OpenBrokerDecision {
     cause: Cause,
-    expected: IndexMap<Key, VersionedRecord>,
+    /// The partition changes that kraftd makes in this decision, and that the log has not had yet.
+    expected: IndexMap<TopicIdPartition, VersionedRecord>,
+    /// The offset of the record that changes the broker's registration.
     offset: Offset,
-    /// A no-op record has followed or a small batch has ended, so an unexpected change has another
-    /// cause.
+    /// Whether a NoOpRecord has followed or a small batch has ended. After that, an unexpected
+    /// partition change has another cause.
     has_paused: bool,
-    /// So has one in an earlier batch than the record of the broker.
+    /// The first offset of the batch with the broker's record. An unexpected partition change in an
+    /// earlier batch has another cause.
     batch_start: Offset,
 }
 
-/// The state of the comparison.
+/// A partition change that kraftd makes in a decision, and that the log may still have later.
+struct AwaitedChange {
+    cause: Cause,
+    /// The offset of the decision's first record.
+    decision_offset: Offset,
+    record: VersionedRecord,
+}
+
+/// What kraftd decides for one of the requests that can have caused a decision about a broker.
+struct BrokerDecisionCandidate {
+    /// The result without its partition changes.
+    result: KraftdResult,
+    partition_changes: IndexMap<TopicIdPartition, VersionedRecord>,
+    /// How many partition changes in the log are the same as kraftd's.
+    equal_count: usize,
+}
+
+impl BrokerDecisionCandidate {
+    /// The best candidate has the lowest rank: the most equal changes, and then the fewest others.
+    fn rank(&self) -> (Reverse<usize>, usize) {
+        (Reverse(self.equal_count), self.partition_changes.len())
+    }
+}
+
+/// Compares the decisions in another controller's log with those that kraftd would have made.
 pub struct Rehearsal {
-    /// Without `waiting`.
+    /// Builds the image from the log. It has not applied the records in `pending` yet.
     replayer: Replayer,
     settings: Settings,
     soft: SoftState,
-    /// Records of one kind whose decision may not be complete.
-    waiting: Vec<Written>,
-    /// The length of `waiting` at the last no-op record.
-    paused_at: usize,
+    /// The last records of the log, whose decision may not be complete yet.
+    pending: Vec<LoggedRecord>,
+    /// The length of `pending` at the last NoOpRecord.
+    pending_at_last_no_op: usize,
+    /// The first offset of the current batch.
     batch_start: Offset,
-    open: Option<Open>,
-    /// A replica in an offline directory leaves the ISR after all assignments of its request.
-    owed: IndexMap<Key, (Cause, Written)>,
+    open_decision: Option<OpenBrokerDecision>,
+    /// The changes that the log may have apart from their decision: a replica in an offline
+    /// directory leaves the ISR only after all assignments of its request.
+    awaited: IndexMap<TopicIdPartition, AwaitedChange>,
     pub report: Report,
 }
 
 impl Rehearsal {
-    /// Begins after `image`, with the settings of a controller's file.
+    /// Starts a rehearsal of the log that follows `image`. `settings` are the static configs of a
+    /// controller.
     pub fn new(image: Image, mut settings: Settings) -> Self {
-        (settings.slice, settings.has_mutation_quota) = (usize::MAX, false);
-        // The requests name no cluster.
+        // Each request must be decided in one step, and the log has only those that passed the
+        // quota.
+        settings.slice = usize::MAX;
+        settings.has_mutation_quota = false;
+        // The inferred requests have no cluster id.
         settings.cluster_id.clear();
-        // The log shows only the shutdowns that a guard has let pass.
+        // The log shows only the shutdowns that a shutdown guard has let pass.
         settings.static_configs.remove(crate::keys::SHUTDOWN_GUARD);
+
         Self {
             soft: SoftState::new(&settings, &image, Now::default(), 1),
             replayer: Replayer::new(image, Offset::ZERO, OnFault::Stop),
             settings,
-            waiting: Vec::new(),
-            paused_at: 0,
+            pending: Vec::new(),
+            pending_at_last_no_op: 0,
             batch_start: Offset::ZERO,
-            open: None,
-            owed: IndexMap::new(),
+            open_decision: None,
+            awaited: IndexMap::new(),
             report: Report::default(),
         }
     }
 
-    /// Compares the decisions that end in the next batch of the log.
+    /// Reads the next batch of the log, and compares the decisions that end in it.
     ///
     /// # Errors
-    /// A record that cannot be read or applied.
+    /// If a record cannot be read or applied.
     pub fn apply(&mut self, batch: &Batch) -> Result<(), BadRecord> {
-        if let Some(open) = &mut self.open {
-            open.has_paused |= batch.base_offset().0 - self.batch_start.0 < STEP_MIN as i64;
+        if let Some(open) = &mut self.open_decision {
+            let previous_batch_size = batch.base_offset().0 - self.batch_start.0;
+            open.has_paused |= previous_batch_size < STEP_RECORDS_MIN as i64;
         }
         self.batch_start = batch.base_offset();
-        self.report.saw(batch.max_timestamp());
+        self.report.start_batch(batch.max_timestamp());
+
+        // No decision continues under a new leader.
         if batch.is_control() {
             for raw in batch.records().flatten() {
                 let record = ControlRecord::decode(raw.key.as_ref(), raw.value.as_ref());
@@ -109,78 +150,106 @@ impl Rehearsal {
             }
             return Ok(());
         }
-        // A record waits for the end of its decision, so the replayer gets each by itself.
+
+        // A record is replayed only when its decision has been compared, so the replayer gets
+        // single records instead of the batch.
         for (offset, decoded) in batch.metadata_records() {
             match decoded {
-                Ok(record) => self.add((offset, record))?,
+                Ok(versioned) => self.add_record(LoggedRecord { offset, versioned })?,
                 Err(error) => self.replayer.visit(Err(&error), offset, &mut ())?,
             }
         }
         Ok(())
     }
 
-    /// Ends the log, or the part of one leader, whose last decision may be cut short.
+    /// Compares what is left at the end of the log, or of one leader's part of it. The last
+    /// decision may have been cut short.
     pub fn finish(&mut self) -> Result<(), BadRecord> {
-        if self.open.take().is_some_and(|it| !it.expected.is_empty()) {
+        let open = self.open_decision.take();
+        if open.is_some_and(|open| !open.expected.is_empty()) {
             self.report.skip(causes::CUT_SHORT);
         }
-        let is_whole = self.waiting.len() < STEP_MIN;
-        self.flush_all(is_whole)
+
+        let is_complete = self.pending.len() < STEP_RECORDS_MIN;
+        self.end_all_decisions(is_complete)
     }
 
-    /// No further record of the decisions so far can follow.
-    fn flush_all(&mut self, is_whole: bool) -> Result<(), BadRecord> {
-        self.flush(is_whole)?;
-        for (_, (cause, (offset, own))) in self.owed.drain(..) {
-            (self.report).compare(self.replayer.image(), &cause, offset, None, Ok(Some(&own)));
+    /// Compares the pending records, and reports the awaited changes as missing from the log. The
+    /// caller knows that no further record of these decisions can follow.
+    fn end_all_decisions(&mut self, is_complete: bool) -> Result<(), BadRecord> {
+        self.compare_pending(is_complete)?;
+
+        let image = self.replayer.image();
+        for (_, awaited) in self.awaited.drain(..) {
+            self.report.compare(
+                image,
+                &awaited.cause,
+                awaited.decision_offset,
+                None,
+                Ok(Some(&awaited.record)),
+            );
         }
         Ok(())
     }
 
-    fn add(&mut self, next: Written) -> Result<(), BadRecord> {
-        let record = &next.1.record;
+    /// Assigns the next record of the log to a decision, and compares the decisions that it ends.
+    fn add_record(&mut self, next: LoggedRecord) -> Result<(), BadRecord> {
+        // A rescue record directly precedes its election.
+        let record = next.record();
         if Rescue::of(record).is_some_and(|rescue| !rescue.is_proven()) {
-            self.report.unproven.insert(next.0.next());
+            self.report.unproven_elections.insert(next.offset.next());
         }
         if matches!(record, Record::NoOp(_)) {
-            let is_step = self.waiting.len() >= self.paused_at + STEP_MIN;
-            self.paused_at = self.waiting.len();
-            self.open.iter_mut().for_each(|it| it.has_paused = true);
-            if self
-                .open
-                .as_ref()
-                .is_some_and(|it| it.expected.len() < STEP_MIN)
-            {
-                self.close();
-            }
-            return if is_step {
-                Ok(())
-            } else {
-                self.flush_all(true)
-            };
+            return self.handle_no_op();
         }
-        if self.continues_open(&next) {
+
+        if self.compare_with_open_decision(&next) {
             return self.replay(&next);
         }
-        self.close();
-        if let Some(cause) =
-            Cause::of_broker(record).filter(|_| !causes::is_bootstrap(self.replayer.image()))
+        self.close_open_decision();
+
+        if let Some(cause) = Cause::of_broker_record(record)
+            && !causes::is_bootstrap(self.replayer.image())
         {
-            return self.broker_changed(cause, next);
+            return self.compare_broker_decision(cause, next);
         }
-        if !causes::belongs_to(&self.waiting, record, self.batch_start) {
-            self.flush(true)?;
+
+        if !causes::continues_decision(&self.pending, record, self.batch_start) {
+            self.compare_pending(true)?;
         }
-        self.waiting.push(next);
+        self.pending.push(next);
         Ok(())
     }
 
-    fn replay(&mut self, (offset, written): &Written) -> Result<(), BadRecord> {
-        self.replayer.record(&written.record, *offset)
+    /// Handles a NoOpRecord. It ends each decision, unless it can be the gap between two steps of a
+    /// large one.
+    fn handle_no_op(&mut self) -> Result<(), BadRecord> {
+        let follows_full_step = self.pending.len() >= self.pending_at_last_no_op + STEP_RECORDS_MIN;
+        self.pending_at_last_no_op = self.pending.len();
+
+        if let Some(open) = &mut self.open_decision {
+            open.has_paused = true;
+            if open.expected.len() < STEP_RECORDS_MIN {
+                self.close_open_decision();
+            }
+        }
+
+        if follows_full_step {
+            return Ok(());
+        }
+        self.end_all_decisions(true)
     }
 
-    /// What this controller writes for the request.
-    fn decide(&mut self, request: causes::VersionedRequest, next_offset: Offset) -> Decided {
+    fn replay(&mut self, logged: &LoggedRecord) -> Result<(), BadRecord> {
+        self.replayer.record(logged.record(), logged.offset)
+    }
+
+    /// Lets kraftd's controller decide the request on the current image.
+    fn decide(
+        &mut self,
+        (version, request): causes::VersionedRequest,
+        next_offset: Offset,
+    ) -> KraftdResult {
         let view = View {
             image: self.replayer.image(),
             committed: self.replayer.image(),
@@ -190,237 +259,346 @@ impl Rehearsal {
             kraft_version: 0,
             voters: &[self.settings.node_id],
         };
-        // Sessions had ended when the other controller accepted the request.
-        (self.soft.brokers, self.soft.handovers) = (Sessions::default(), Handovers::default());
         let context = Context {
             forwarded: true,
             ..Context::default()
         };
+
+        // The other controller has accepted the request, so no session may be in its way.
+        self.soft.brokers = Sessions::default();
+        self.soft.handovers = Handovers::default();
         self.soft.safeguards.disable_log_comparison();
-        let decided = decide(&view, &mut self.soft, request.0, &context, request.1);
-        let decision =
-            decided.map_err(|error| report::refusal(error.code.code(), error.message))?;
-        refusal_in(&decision.reply)
-            .filter(|_| decision.records.is_empty())
-            .map_or(Ok(decision.records), Err)
+
+        let decision = decide(&view, &mut self.soft, version, &context, request)
+            .map_err(|error| report::refusal_text(error.code.code(), error.message))?;
+        match refusal_in(&decision.reply) {
+            Some(refusal) if decision.records.is_empty() => Err(refusal),
+            _ => Ok(decision.records),
+        }
     }
 
-    /// Compares what is waiting. Unless it `is_whole`, its cause may be missing.
-    fn flush(&mut self, is_whole: bool) -> Result<(), BadRecord> {
-        let waiting = std::mem::take(&mut self.waiting);
-        self.paused_at = 0;
-        let is_changes = waiting.first().is_some_and(|it| change_of(&it.1).is_some());
-        let length = if is_changes { 1 } else { waiting.len().max(1) };
-        for records in waiting.chunks(length) {
-            match Cause::of(self.replayer.image(), records) {
-                _ if self.compare_owed(&records[0]) => {}
-                _ if !is_whole && is_changes => self.report.skip(causes::CUT_SHORT),
-                Ok(cause) => self.compare(&cause, records),
-                Err(Some(causes::UNKNOWN)) => self.report.skip_unexplained(records[0].0),
-                Err(Some(why)) => self.report.skip(why),
+    /// Compares and replays the pending records. Without `is_complete`, partition changes are
+    /// skipped: the broker's record that explains them may be missing.
+    fn compare_pending(&mut self, is_complete: bool) -> Result<(), BadRecord> {
+        let pending = std::mem::take(&mut self.pending);
+        self.pending_at_last_no_op = 0;
+
+        // Each partition change is a decision by itself. Other records form one decision together.
+        let are_partition_changes = pending
+            .first()
+            .and_then(LoggedRecord::partition_change)
+            .is_some();
+        let decision_size = if are_partition_changes {
+            1
+        } else {
+            pending.len().max(1)
+        };
+
+        for records in pending.chunks(decision_size) {
+            let cause = Cause::of(self.replayer.image(), records);
+            let was_awaited = self.compare_with_awaited(&records[0]);
+            match cause {
+                _ if was_awaited => {}
+                _ if !is_complete && are_partition_changes => self.report.skip(causes::CUT_SHORT),
+                Ok(cause) => self.compare_decision(&cause, records),
+                Err(Some(causes::UNKNOWN_CAUSE)) => self.report.skip_unexplained(records[0].offset),
+                Err(Some(reason)) => self.report.skip(reason),
                 Err(None) => {}
             }
-            records.iter().try_for_each(|it| self.replay(it))?;
+
+            for logged in records {
+                self.replay(logged)?;
+            }
         }
         Ok(())
     }
 
-    /// Compares the record if an earlier decision has announced it.
-    fn compare_owed(&mut self, (offset, record): &Written) -> bool {
-        let owed = change_of(record).and_then(|it| self.owed.swap_remove(&key_of(it)));
-        if let Some((cause, (_, own))) = &owed {
-            (self.report).compare(
-                self.replayer.image(),
-                cause,
-                *offset,
-                Some(record),
-                Ok(Some(own)),
-            );
-        }
-        owed.is_some()
+    /// Compares the record if an earlier decision awaits a change of its partition. Returns whether
+    /// one did.
+    fn compare_with_awaited(&mut self, logged: &LoggedRecord) -> bool {
+        let Some(change) = logged.partition_change() else {
+            return false;
+        };
+        let Some(awaited) = self.awaited.swap_remove(&partition_key(change)) else {
+            return false;
+        };
+
+        self.report.compare(
+            self.replayer.image(),
+            &awaited.cause,
+            logged.offset,
+            Some(&logged.versioned),
+            Ok(Some(&awaited.record)),
+        );
+        true
     }
 
-    /// The first request of the cause that explains all records counts, or else the first one.
-    fn compare(&mut self, cause: &Cause, records: &[Written]) {
-        let mut first = None;
+    /// Compares the records of one decision that is not about a broker.
+    fn compare_decision(&mut self, cause: &Cause, records: &[LoggedRecord]) {
+        let result = self.best_result(*cause, records);
+        self.report.count_decision(cause);
+
+        let image = self.replayer.image();
+        for (index, logged) in records.iter().enumerate() {
+            let kraftd_record = result.as_ref().map(|decided| decided.get(index));
+            self.report.compare(
+                image,
+                cause,
+                logged.offset,
+                Some(&logged.versioned),
+                kraftd_record,
+            );
+        }
+
+        // Of kraftd's further records, a partition change may still come later in the log.
+        let decision_offset = records[0].offset;
+        for record in result.iter().flatten().skip(records.len()) {
+            if let Some(change) = as_partition_change(record) {
+                let awaited = AwaitedChange {
+                    cause: *cause,
+                    decision_offset,
+                    record: record.clone(),
+                };
+                self.awaited.insert(partition_key(change), awaited);
+            } else {
+                self.report
+                    .compare(image, cause, decision_offset, None, Ok(Some(record)));
+            }
+        }
+    }
+
+    /// Tries the requests that can have caused `records`. Returns kraftd's result for the first
+    /// request that gives exactly these records, or else for the most likely request.
+    fn best_result(&mut self, cause: Cause, records: &[LoggedRecord]) -> KraftdResult {
+        let logged_records = || records.iter().map(|logged| &logged.versioned);
+        let mut first_result = None;
         for request in cause.requests(self.replayer.image(), records) {
-            let decided = self.decide(request, records[0].0);
-            let decided = decided.map(|it| causes::comparable(it, records));
-            if decided
+            let result = self.decide(request, records[0].offset);
+            let result = result.map(|decided| causes::normalize(decided, records));
+            if result
                 .as_ref()
-                .is_ok_and(|written| written.iter().eq(records.iter().map(|it| &it.1)))
+                .is_ok_and(|decided| decided.iter().eq(logged_records()))
             {
-                first = Some(decided);
+                return result;
+            }
+            first_result.get_or_insert(result);
+        }
+        first_result.expect("a cause has a request")
+    }
+
+    /// Returns the pending partition changes that can belong to this decision about a broker, and
+    /// compares the earlier pending records.
+    fn take_preceding_changes(&mut self, cause: Cause) -> Result<Vec<LoggedRecord>, BadRecord> {
+        // The changes of one decision have different partitions, and none keeps the broker in sync.
+        let mut partitions = IndexSet::new();
+        let mut change_count = 0;
+        for change in self
+            .pending
+            .iter()
+            .rev()
+            .map_while(LoggedRecord::partition_change)
+        {
+            if !cause.may_precede(change) || !partitions.insert(partition_key(change)) {
                 break;
             }
-            first.get_or_insert(decided);
+            change_count += 1;
         }
-        self.report.decided(cause);
-        let decided = first.expect("a cause has a request");
-        for (at, (offset, record)) in records.iter().enumerate() {
-            let own = decided.as_ref().map(|it| it.get(at));
-            (self.report).compare(self.replayer.image(), cause, *offset, Some(record), own);
-        }
-        for own in decided.iter().flatten().skip(records.len()) {
-            let offset = records[0].0;
-            match change_of(own) {
-                Some(it) => drop(
-                    self.owed
-                        .insert(key_of(it), (*cause, (offset, own.clone()))),
-                ),
-                None => {
-                    (self.report).compare(self.replayer.image(), cause, offset, None, Ok(Some(own)))
-                }
-            }
-        }
-    }
+        let changes = self.pending.split_off(self.pending.len() - change_count);
+        self.compare_pending(true)?;
 
-    /// Returns the waiting changes that can be of this decision, and compares the earlier ones.
-    fn take_changes_of(&mut self, cause: Cause) -> Result<Vec<Written>, BadRecord> {
-        // The changes of one decision have different partitions, and none keeps the broker in sync.
-        let mut seen = IndexSet::new();
-        let own = self.waiting.iter().rev().map_while(|it| change_of(&it.1));
-        let own = own.take_while(|it| cause.may_precede(it) && seen.insert(key_of(it)));
-        let changes = self.waiting.split_off(self.waiting.len() - own.count());
-        self.flush(true)?;
-        // Only now does the image have the state before each of these changes.
-        let is_one_batch = changes.len() < STEP_MIN;
-        let last_other = changes.iter().rposition(|(offset, record)| {
-            let is_other = |it| {
-                self.owed.contains_key(&key_of(it)) || cause.excludes(self.replayer.image(), it)
-            };
-            (is_one_batch && *offset < self.batch_start) || change_of(record).is_some_and(is_other)
+        // The image has reached the state before these changes, so it can show which of them have
+        // another cause. A small decision is also in one batch with the broker's record.
+        let is_one_batch = changes.len() < STEP_RECORDS_MIN;
+        let has_other_cause = |change| {
+            self.awaited.contains_key(&partition_key(change))
+                || cause.excludes(self.replayer.image(), change)
+        };
+        let last_unrelated = changes.iter().rposition(|logged| {
+            (is_one_batch && logged.offset < self.batch_start)
+                || logged.partition_change().is_some_and(has_other_cause)
         });
-        let Some(last_other) = last_other else {
+        let Some(last_unrelated) = last_unrelated else {
             return Ok(changes);
         };
-        self.waiting = changes;
-        let changes = self.waiting.split_off(last_other + 1);
-        self.flush(true).map(|()| changes)
+
+        self.pending = changes;
+        let changes = self.pending.split_off(last_unrelated + 1);
+        self.compare_pending(true)?;
+        Ok(changes)
     }
 
-    fn broker_changed(&mut self, cause: Cause, marker: Written) -> Result<(), BadRecord> {
-        let changes = self.take_changes_of(cause)?;
-        let first = changes.first().unwrap_or(&marker).0;
-        let mut best: Option<(_, Decided, IndexMap<Key, VersionedRecord>)> = None;
-        for request in cause.requests(self.replayer.image(), std::slice::from_ref(&marker)) {
-            let (mut decided, mut expected) = (self.decide(request, first), IndexMap::new());
-            if let Ok(records) = &mut decided {
-                let changes = records.extract_if(.., |it| change_of(it).is_some());
-                expected.extend(changes.filter_map(|it| Some((key_of(change_of(&it)?), it))));
-            }
-            let is_equal = |it: &&Written| {
-                change_of(&it.1).is_some_and(|own| expected.get(&key_of(own)) == Some(&it.1))
-            };
-            // The most equal records, and then the fewest others.
-            let misses = (
-                Reverse(changes.iter().filter(is_equal).count()),
-                expected.len(),
-            );
-            if best.as_ref().is_none_or(|it| misses < it.0) {
-                best = Some((misses, decided, expected));
-            }
-        }
-        let (_, decided, expected) = best.expect("a cause has a request");
-        self.report.decided(&cause);
-        let decided = decided.map(|it| causes::comparable(it, std::slice::from_ref(&marker)));
-        let own = decided.as_ref().map(|it| it.first());
-        (self.report).compare(
+    /// Compares a decision about a broker, whose registration `broker_record` changes. The decision
+    /// stays open if its partition changes follow that record.
+    fn compare_broker_decision(
+        &mut self,
+        cause: Cause,
+        broker_record: LoggedRecord,
+    ) -> Result<(), BadRecord> {
+        let changes = self.take_preceding_changes(cause)?;
+        let best = self.best_broker_decision(cause, &broker_record, &changes);
+        self.report.count_decision(&cause);
+
+        let result = best
+            .result
+            .map(|decided| causes::normalize(decided, std::slice::from_ref(&broker_record)));
+        let kraftd_record = result.as_ref().map(|decided| decided.first());
+        self.report.compare(
             self.replayer.image(),
             &cause,
-            marker.0,
-            Some(&marker.1),
-            own,
+            broker_record.offset,
+            Some(&broker_record.versioned),
+            kraftd_record,
         );
-        self.open = Some(Open {
+
+        self.open_decision = Some(OpenBrokerDecision {
             cause,
-            expected,
-            offset: marker.0,
+            expected: best.partition_changes,
+            offset: broker_record.offset,
             has_paused: false,
             batch_start: self.batch_start,
         });
         for change in changes {
-            if self.continues_open(&change) {
+            if self.compare_with_open_decision(&change) {
                 self.replay(&change)?;
             } else {
-                self.waiting.push(change);
-                self.flush(true)?;
+                self.pending.push(change);
+                self.compare_pending(true)?;
             }
         }
-        if self.open.as_ref().is_some_and(|it| !it.cause.comes_first()) {
-            self.close();
+
+        if !cause.has_broker_record_first() {
+            self.close_open_decision();
         }
-        self.replay(&marker)
+        self.replay(&broker_record)
     }
 
-    /// Compares the record if it belongs to the change of a broker.
-    fn continues_open(&mut self, (offset, record): &Written) -> bool {
-        let (Some(open), Some(change)) = (&mut self.open, change_of(record)) else {
-            return false;
-        };
-        // After a comparison, another leader follows the unfencing in a decision of its own.
-        let is_later = open.has_paused && matches!(open.cause, Cause::Unfence(_));
-        if is_later && change.leader >= 0 && open.expected.get(&key_of(change)) != Some(record) {
-            return false;
+    /// Tries the requests that can have caused `broker_record`, and returns the result that agrees
+    /// best with the partition `changes` before it.
+    fn best_broker_decision(
+        &mut self,
+        cause: Cause,
+        broker_record: &LoggedRecord,
+        changes: &[LoggedRecord],
+    ) -> BrokerDecisionCandidate {
+        let first_offset = changes.first().unwrap_or(broker_record).offset;
+        let mut best: Option<BrokerDecisionCandidate> = None;
+        for request in cause.requests(self.replayer.image(), std::slice::from_ref(broker_record)) {
+            let mut result = self.decide(request, first_offset);
+            let mut partition_changes = IndexMap::new();
+            if let Ok(decided) = &mut result {
+                let extracted =
+                    decided.extract_if(.., |record| as_partition_change(record).is_some());
+                partition_changes.extend(extracted.filter_map(|record| {
+                    Some((partition_key(as_partition_change(&record)?), record))
+                }));
+            }
+
+            let is_equal = |logged: &&LoggedRecord| {
+                logged.partition_change().is_some_and(|change| {
+                    partition_changes.get(&partition_key(change)) == Some(&logged.versioned)
+                })
+            };
+            let equal_count = changes.iter().filter(is_equal).count();
+            let candidate = BrokerDecisionCandidate {
+                result,
+                partition_changes,
+                equal_count,
+            };
+            if best
+                .as_ref()
+                .is_none_or(|best| candidate.rank() < best.rank())
+            {
+                best = Some(candidate);
+            }
         }
-        let own = open.expected.swap_remove(&key_of(change));
-        let old = partition_of(self.replayer.image(), key_of(change));
-        let concerns = |old| {
-            !open.has_paused && *offset >= open.batch_start && open.cause.concerns(old, change)
-        };
-        let belongs = own.is_some() || old.is_some_and(concerns);
-        if belongs {
-            (self.report).compare(
-                self.replayer.image(),
-                &open.cause,
-                *offset,
-                Some(record),
-                Ok(own.as_ref()),
-            );
-        }
-        belongs
+        best.expect("a cause has a request")
     }
 
-    /// The log lacks what kraftd still expects.
-    fn close(&mut self) {
-        let Some(open) = self.open.take() else { return };
-        for own in open.expected.values() {
-            (self.report).compare(
-                self.replayer.image(),
-                &open.cause,
-                open.offset,
-                None,
-                Ok(Some(own)),
-            );
+    /// Compares the record if it belongs to the open decision about a broker. Returns whether it
+    /// does.
+    fn compare_with_open_decision(&mut self, logged: &LoggedRecord) -> bool {
+        let (Some(open), Some(change)) = (&mut self.open_decision, logged.partition_change())
+        else {
+            return false;
+        };
+        let key = partition_key(change);
+
+        // After a log comparison, the election of another leader follows the unfencing in a
+        // decision of its own.
+        let is_after_unfencing = open.has_paused && matches!(open.cause, Cause::Unfence(_));
+        if is_after_unfencing
+            && change.leader >= 0
+            && open.expected.get(&key) != Some(&logged.versioned)
+        {
+            return false;
+        }
+
+        let image = self.replayer.image();
+        let expected = open.expected.swap_remove(&key);
+        let concerns_broker = |old| {
+            !open.has_paused
+                && logged.offset >= open.batch_start
+                && open.cause.concerns(old, change)
+        };
+        if expected.is_none() && !changed_partition(image, change).is_some_and(concerns_broker) {
+            return false;
+        }
+
+        self.report.compare(
+            image,
+            &open.cause,
+            logged.offset,
+            Some(&logged.versioned),
+            Ok(expected.as_ref()),
+        );
+        true
+    }
+
+    /// Ends the open decision about a broker, and reports the partition changes that kraftd still
+    /// expects as missing from the log.
+    fn close_open_decision(&mut self) {
+        let Some(open) = self.open_decision.take() else {
+            return;
+        };
+
+        let image = self.replayer.image();
+        for expected in open.expected.values() {
+            self.report
+                .compare(image, &open.cause, open.offset, None, Ok(Some(expected)));
         }
     }
 }
 
-/// The error of the only item of a request.
+/// The error in the reply to an inferred request, which always has a single topic, partition or
+/// resource.
 fn refusal_in(reply: &Reply) -> Option<String> {
     let (code, message) = match reply {
-        Reply::CreateTopics(it) => it
-            .topics
-            .first()
-            .map(|it| (it.error_code, &it.error_message))?,
-        Reply::DeleteTopics(it) => it
-            .responses
-            .first()
-            .map(|it| (it.error_code, &it.error_message))?,
-        Reply::IncrementalAlterConfigs(it) => it
-            .responses
-            .first()
-            .map(|it| (it.error_code, &it.error_message))?,
-        Reply::AlterPartitionReassignments(it) => {
-            let first = it.responses.first()?.partitions.first()?;
-            (first.error_code, &first.error_message)
+        Reply::CreateTopics(response) => {
+            let topic = response.topics.first()?;
+            (topic.error_code, &topic.error_message)
         }
-        Reply::AlterPartition(it) => (it.topics.first()?.partitions.first()?.error_code, &None),
-        Reply::AssignReplicasToDirs(it) => {
-            let topic = it.directories.first()?.topics.first()?;
+        Reply::DeleteTopics(response) => {
+            let topic = response.responses.first()?;
+            (topic.error_code, &topic.error_message)
+        }
+        Reply::IncrementalAlterConfigs(response) => {
+            let resource = response.responses.first()?;
+            (resource.error_code, &resource.error_message)
+        }
+        Reply::AlterPartitionReassignments(response) => {
+            let partition = response.responses.first()?.partitions.first()?;
+            (partition.error_code, &partition.error_message)
+        }
+        Reply::AlterPartition(response) => (
+            response.topics.first()?.partitions.first()?.error_code,
+            &None,
+        ),
+        Reply::AssignReplicasToDirs(response) => {
+            let topic = response.directories.first()?.topics.first()?;
             (topic.partitions.first()?.error_code, &None)
         }
         _ => return None,
     };
-    (code != 0).then(|| report::refusal(code, message.as_ref().map(ToString::to_string)))
+
+    (code != 0).then(|| report::refusal_text(code, message.as_ref().map(ToString::to_string)))
 }

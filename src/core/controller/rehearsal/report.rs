@@ -1,34 +1,38 @@
-//! What a rehearsal has found.
+//! The report of a rehearsal: where the log differs from kraftd's decisions, and which of these
+//! differences have a known reason.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::causes::{Cause, RANDOM, UNKNOWN};
-use super::logged::{Key, change_of, key_of, partition_of};
+use super::causes::{Cause, RANDOM_PLACEMENT, UNKNOWN_CAUSE};
+use super::logged::{TopicIdPartition, as_partition_change, changed_partition, partition_key};
 use crate::controller::levels::metadata_version;
 use crate::image::Image;
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
 use crate::types::{ErrorCode, NodeId, Offset, PartitionId, Timestamp};
 
-/// So many differences of each kind keep their records.
-const KEPT_MAX: u64 = 100;
+/// How many differences the report keeps with their records, for each known reason and for those
+/// without one.
+const EXAMPLES_MAX: u64 = 100;
 
-/// The newest metadata.version of Kafka 4.0, and of 4.2.
+/// The newest metadata.version of Kafka 4.0.
 const LEVEL_OF_4_0: i16 = 25;
+/// The newest metadata.version of Kafka 4.2.
 const LEVEL_OF_4_2: i16 = 29;
 
+// The known reasons for a difference, as the report shows them.
 const REASSIGNMENT_END: &str = "Kafka up to 4.2 ends a reassignment when all target replicas are \
     in sync (KAFKA-19975)";
-const OLD_ELR: &str = "Kafka 4.0 elects a last known leader that is fenced, and clears the ELR \
-    when a replica is assigned to a directory";
+const KAFKA_4_0_ELR_BUGS: &str = "Kafka 4.0 elects a last known leader that is fenced, and \
+    clears the ELR when a replica is assigned to a directory";
 const NEW_DISK: &str = "kraftd does not elect a replica on a new disk while another replica has \
     the data";
-const BEST_COPY: &str = "after an unclean shutdown, kraftd compares the replicas first, so the \
-    election comes later. It elects a different replica than Kafka if that replica is proven more \
-    complete. If Java controllers wrote the log, check unclean.leader.election.enable in their \
-    server.properties instead";
+const LOG_COMPARISON: &str = "after an unclean shutdown, kraftd compares the replicas first, so \
+    the election comes later. It elects a different replica than Kafka if that replica is proven \
+    more complete. If Java controllers wrote the log, check unclean.leader.election.enable in \
+    their server.properties instead";
 
 /// The kinds of decisions that a rehearsal can compare.
-const KINDS: [&str; 13] = [
+const DECISION_KINDS: [&str; 13] = [
     "broker fencing",
     "broker unfencing",
     "controlled shutdown",
@@ -44,8 +48,8 @@ const KINDS: [&str; 13] = [
     "configuration change",
 ];
 
-/// The position in [`KINDS`].
-const fn kind(cause: Cause) -> usize {
+/// The index of a cause in [`DECISION_KINDS`].
+const fn kind_index(cause: Cause) -> usize {
     match cause {
         Cause::Fence(_) => 0,
         Cause::Unfence(_) => 1,
@@ -63,20 +67,20 @@ const fn kind(cause: Cause) -> usize {
     }
 }
 
-/// Records, unless the name says decisions.
+/// The totals of a rehearsal. They count records, unless the name of a field says decisions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     pub equal: u64,
     pub different: u64,
-    /// The part of `different` with a known reason.
+    /// How many of the `different` records have a known reason.
     pub known: u64,
     pub decisions: u64,
     pub decisions_not_compared: u64,
-    /// The part of `decisions_not_compared` that are changes of partitions without a known cause.
+    /// How many of the `decisions_not_compared` are partition changes without a known cause.
     pub unexplained: u64,
-    /// The changes of partitions in the log that were compared.
+    /// How many partition changes in the log were compared.
     pub changes: u64,
-    /// The part of `changes` that are unclean elections among several replicas. The log does not
+    /// How many of the `changes` are unclean elections among several replicas. The log does not
     /// show which replica was the best.
     pub unclean: u64,
 }
@@ -84,56 +88,63 @@ pub struct Counts {
 /// A record that only one of the controllers wrote, or that they wrote differently.
 #[derive(Clone, Debug)]
 pub struct Difference {
-    /// Of the record; of its decision, if the log lacks it.
+    /// The offset of the record in the log, or that of its decision if the log lacks the record.
     pub offset: Offset,
-    /// Such as `the fencing of broker 2`.
+    /// What caused the decision, such as `the fencing of broker 2`.
     pub cause: String,
     /// The name of the partition, if the record is about one.
     pub partition: Option<String>,
+    /// The record in the log, or `None` if only kraftd writes one.
     pub log: Option<VersionedRecord>,
-    /// The error is why kraftd refuses the request.
+    /// The record that kraftd writes, if any, or the error with which it rejects the request.
     pub own: Result<Option<VersionedRecord>, String>,
+    /// The reason for the difference, if it is a known one.
     pub known: Option<&'static str>,
 }
 
+/// The result of a rehearsal so far.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
     pub counts: Counts,
-    /// The first ones.
+    /// The first differences of each known reason, and the first ones without a known reason.
     pub differences: Vec<Difference>,
-    /// The first ones of [`Counts::unexplained`].
+    /// The offsets of the first partition changes that [`Counts::unexplained`] counts.
     pub unexplained: Vec<Offset>,
     /// The number of differences for each known reason.
     pub known: BTreeMap<&'static str, u64>,
-    /// The number of decisions for each reason.
+    /// The number of decisions that were not compared, for each reason.
     pub not_compared: BTreeMap<&'static str, u64>,
-    /// The times of the first and the last batch.
+    /// The timestamps of the first and the last batch.
     pub times: Option<(Timestamp, Timestamp)>,
-    by_kind: [u64; KINDS.len()],
-    /// The brokers whose stop has changed partitions, and whether one of them has returned.
-    stopped: BTreeSet<i32>,
+    /// The number of compared decisions for each of [`DECISION_KINDS`].
+    decisions_by_kind: [u64; DECISION_KINDS.len()],
+    /// The brokers whose fencing or controlled shutdown has changed partitions.
+    stopped_brokers: BTreeSet<i32>,
+    /// Whether one of the `stopped_brokers` was unfenced again.
     has_restart: bool,
-    /// The partitions of this batch with [`OLD_ELR`]. Their next record has the same fault.
-    with_old_elr: BTreeSet<Key>,
-    /// The offsets of the elections whose rescue records prove nothing.
-    pub(super) unproven: BTreeSet<Offset>,
+    /// The partitions for which the current batch shows one of the [`KAFKA_4_0_ELR_BUGS`]. Their
+    /// next record in that batch has the same bug.
+    partitions_with_elr_bug: BTreeSet<TopicIdPartition>,
+    /// The offsets of the elections whose rescue record does not prove that the elected replica is
+    /// the better one.
+    pub(super) unproven_elections: BTreeSet<Offset>,
 }
 
-pub(super) fn refusal(code: i16, message: Option<String>) -> String {
+pub(super) fn refusal_text(code: i16, message: Option<String>) -> String {
     let name = ErrorCode::of(code).name();
-    message.map_or_else(|| name.to_owned(), |it| format!("{name}: {it}"))
+    message.map_or_else(|| name.to_owned(), |message| format!("{name}: {message}"))
 }
 
-fn words(cause: Cause) -> String {
-    let of = |what, id: i32| format!("the {what} of broker {id}");
+fn describe_cause(cause: Cause) -> String {
+    let of_broker = |event, id: i32| format!("the {event} of broker {id}");
     match cause {
-        Cause::Fence(id) => of("fencing", id),
-        Cause::Unfence(id) => of("unfencing", id),
-        Cause::ShutDown(id) => of("shutdown", id),
-        Cause::Register(id) => of("registration", id),
-        Cause::Unregister(id) => of("removal", id),
-        Cause::LoseDirectories(id) => of("failed directory", id),
-        Cause::AssignDirectory(id, _) => of("new directory", id),
+        Cause::Fence(id) => of_broker("fencing", id),
+        Cause::Unfence(id) => of_broker("unfencing", id),
+        Cause::ShutDown(id) => of_broker("shutdown", id),
+        Cause::Register(id) => of_broker("registration", id),
+        Cause::Unregister(id) => of_broker("removal", id),
+        Cause::LoseDirectories(id) => of_broker("failed directory", id),
+        Cause::AssignDirectory(id, _) => of_broker("new directory", id),
         Cause::AlterIsr => "a change of the ISR".to_owned(),
         Cause::Reassign => "a reassignment".to_owned(),
         Cause::Elect => "an election".to_owned(),
@@ -143,118 +154,144 @@ fn words(cause: Cause) -> String {
     }
 }
 
-/// Whether kraftd has ended a reassignment that the log continues, with a replica out of sync.
-fn ends_earlier(
+/// Whether kraftd ends a reassignment that the log continues, while a replica is out of sync.
+fn kraftd_ends_reassignment_earlier(
     image: &Image,
-    log: Option<&PartitionChangeRecord>,
-    own: &PartitionChangeRecord,
+    logged: Option<&PartitionChangeRecord>,
+    kraftd: &PartitionChangeRecord,
 ) -> bool {
-    let Some(old) = partition_of(image, key_of(own)) else {
+    let Some(old) = changed_partition(image, kraftd) else {
         return false;
     };
-    let is_running = |it: &PartitionChangeRecord| {
-        !it.adding_replicas
+
+    let is_reassigning_after = |change: &PartitionChangeRecord| {
+        let adding = change
+            .adding_replicas
             .as_deref()
-            .unwrap_or_else(|| old.adding())
-            .is_empty()
-            || !it
-                .removing_replicas
-                .as_deref()
-                .unwrap_or_else(|| old.removing())
-                .is_empty()
+            .unwrap_or_else(|| old.adding());
+        let removing = change
+            .removing_replicas
+            .as_deref()
+            .unwrap_or_else(|| old.removing());
+        !adding.is_empty() || !removing.is_empty()
     };
-    let isr = own.isr.as_deref().unwrap_or_else(|| old.isr());
-    let mut replicas = own
-        .replicas
-        .as_deref()
-        .unwrap_or_else(|| old.replicas())
-        .iter();
-    log.map_or_else(|| old.reassigning(), is_running)
-        && !is_running(own)
-        && replicas.any(|id| !isr.contains(id))
+    let log_continues = logged.map_or_else(|| old.reassigning(), is_reassigning_after);
+
+    let isr = kraftd.isr.as_deref().unwrap_or_else(|| old.isr());
+    let replicas = kraftd.replicas.as_deref().unwrap_or_else(|| old.replicas());
+    log_continues && !is_reassigning_after(kraftd) && replicas.iter().any(|id| !isr.contains(id))
 }
 
 /// Whether the log ends a reassignment that has replaced another one, without a replica that the
-/// first one was adding. The newer rule waits for that replica.
-fn ends_replacement(image: &Image, log: &PartitionChangeRecord) -> bool {
-    let (Some(old), Some(replicas)) = (partition_of(image, key_of(log)), &log.replicas) else {
+/// first one was adding. Since Kafka 4.3, and in kraftd, the reassignment waits for that replica.
+fn log_ends_replaced_reassignment(image: &Image, logged: &PartitionChangeRecord) -> bool {
+    let (Some(old), Some(replicas)) = (changed_partition(image, logged), &logged.replicas) else {
         return false;
     };
-    let isr = log.isr.as_deref().unwrap_or_else(|| old.isr());
-    let cancelled = old
+    let isr = logged.isr.as_deref().unwrap_or_else(|| old.isr());
+    let leader = if logged.leader < 0 {
+        old.leader()
+    } else {
+        logged.leader
+    };
+
+    // A cancellation also drops added replicas, but it restores the original ones and adds none to
+    // the ISR.
+    let drops_added_replica = old.adding().iter().any(|id| !replicas.contains(id));
+    let original_replicas = old
         .replicas()
         .iter()
         .filter(|id| !old.adding().contains(id));
+    let is_cancellation =
+        original_replicas.eq(replicas) && isr.iter().all(|id| old.isr().contains(id));
+
     metadata_version(image).level() <= LEVEL_OF_4_2
-        && old.adding().iter().any(|id| !replicas.contains(id))
-        && (cancelled.ne(replicas) || isr.iter().any(|id| !old.isr().contains(id)))
+        && drops_added_replica
+        && !is_cancellation
         && replicas.iter().all(|id| isr.contains(id))
-        && replicas.contains(&if log.leader < 0 {
-            old.leader()
-        } else {
-            log.leader
-        })
+        && replicas.contains(&leader)
 }
 
-/// Whether the log has one of the faults of the first release with eligible leader replicas.
-fn has_old_elr(
+/// Whether the logged change shows one of the bugs of Kafka 4.0, the first release with eligible
+/// leader replicas.
+fn has_kafka_4_0_elr_bug(
     image: &Image,
-    log: &PartitionChangeRecord,
-    own: Option<&PartitionChangeRecord>,
+    logged: &PartitionChangeRecord,
+    kraftd: Option<&PartitionChangeRecord>,
 ) -> bool {
-    let Some(old) = partition_of(image, key_of(log)) else {
+    let Some(old) = changed_partition(image, logged) else {
         return false;
     };
-    let version = metadata_version(image);
-    let is_alone = log.isr.as_deref() == Some(&[log.leader]);
-    let is_fenced = image.broker(NodeId(log.leader)).is_some_and(|it| it.fenced);
-    let with_elr = PartitionChangeRecord {
+
+    let is_alone_in_isr = logged.isr.as_deref() == Some(&[logged.leader]);
+    let is_fenced = image
+        .broker(NodeId(logged.leader))
+        .is_some_and(|broker| broker.fenced);
+    let elects_fenced_last_leader =
+        is_fenced && is_alone_in_isr && old.leader() < 0 && old.last_known_elr() == [logged.leader];
+
+    let without_elr_change = PartitionChangeRecord {
         eligible_leader_replicas: None,
-        ..log.clone()
+        ..logged.clone()
     };
-    let elects = is_fenced && is_alone && old.leader() < 0 && old.last_known_elr() == [log.leader];
-    let is_emptied = log
+    let clears_elr = logged
         .eligible_leader_replicas
         .as_ref()
         .is_some_and(Vec::is_empty);
-    let forgets = log.directories.is_some() && is_emptied && own == Some(&with_elr);
-    version.level() <= LEVEL_OF_4_0 && (elects || forgets)
+    let clears_elr_on_assignment =
+        logged.directories.is_some() && clears_elr && kraftd == Some(&without_elr_change);
+
+    metadata_version(image).level() <= LEVEL_OF_4_0
+        && (elects_fenced_last_leader || clears_elr_on_assignment)
 }
 
-fn is_unclean(image: &Image, it: &PartitionChangeRecord) -> bool {
-    let old = partition_of(image, key_of(it)).filter(|old| old.replicas().len() > 1);
-    old.is_some_and(|old| {
-        old.is_unclean_election(it.leader, old.recovering() || it.leader_recovery_state == 1)
+/// Whether the change is an unclean election in a partition with several replicas.
+fn is_unclean_election(image: &Image, change: &PartitionChangeRecord) -> bool {
+    changed_partition(image, change).is_some_and(|old| {
+        let is_recovering = old.recovering() || change.leader_recovery_state == 1;
+        old.replicas().len() > 1 && old.is_unclean_election(change.leader, is_recovering)
     })
 }
 
-/// Whether the log waits where the rehearsal elects a replica that may lack messages.
-fn waits(image: &Image, log: Option<&PartitionChangeRecord>, own: &PartitionChangeRecord) -> bool {
-    let found = image.partition(own.topic_id, PartitionId(own.partition_id));
-    let offline = found.filter(|it| it.state.leader() < 0 && it.state.replicas().len() > 1);
-    let returns =
-        offline.is_some_and(|it| it.state.isr() == [own.leader] || image.is_blank(it, own.leader));
-    log.is_none_or(|it| it.leader < 0) && (returns || is_unclean(image, own))
+/// Whether the log elects no leader where the rehearsal elects a replica that may lack messages.
+/// The rehearsal runs no log comparison, for which the log's controller may have waited.
+fn log_defers_election(
+    image: &Image,
+    logged: Option<&PartitionChangeRecord>,
+    kraftd: &PartitionChangeRecord,
+) -> bool {
+    let partition = image.partition(kraftd.topic_id, PartitionId(kraftd.partition_id));
+    let offline = partition
+        .filter(|partition| partition.state.leader() < 0 && partition.state.replicas().len() > 1);
+    let elects_returning_replica = offline.is_some_and(|partition| {
+        partition.state.isr() == [kraftd.leader] || image.is_blank(partition, kraftd.leader)
+    });
+
+    logged.is_none_or(|change| change.leader < 0)
+        && (elects_returning_replica || is_unclean_election(image, kraftd))
 }
 
-/// Whether the log has a valid unclean election of another replica than such a one.
-fn overrules(image: &Image, log: &PartitionChangeRecord, own: &PartitionChangeRecord) -> bool {
-    let old = partition_of(image, key_of(log));
-    old.is_some_and(|old| image.may_lead(old, log.leader))
-        && log.leader != own.leader
-        && log.isr.as_deref() == Some(&[log.leader])
-        && is_unclean(image, log)
-        && waits(image, None, own)
+/// Whether the rehearsal elects a replica that may lack messages, and the log has a valid unclean
+/// election of another replica instead.
+fn log_elects_other_replica(
+    image: &Image,
+    logged: &PartitionChangeRecord,
+    kraftd: &PartitionChangeRecord,
+) -> bool {
+    changed_partition(image, logged).is_some_and(|old| image.may_lead(old, logged.leader))
+        && logged.leader != kraftd.leader
+        && logged.isr.as_deref() == Some(&[logged.leader])
+        && is_unclean_election(image, logged)
+        && log_defers_election(image, None, kraftd)
 }
 
-/// The value of a configuration may be a password.
+/// A copy of the record without the value of a config, because that may be a password.
 fn without_secrets(record: &VersionedRecord) -> VersionedRecord {
     let mut record = record.clone();
-    if let Record::Config(config) = &mut record.record {
-        config
-            .value
-            .iter_mut()
-            .for_each(|it| "[redacted]".clone_into(it));
+    if let Record::Config(config) = &mut record.record
+        && let Some(value) = &mut config.value
+    {
+        "[redacted]".clone_into(value);
     }
     record
 }
@@ -262,112 +299,163 @@ fn without_secrets(record: &VersionedRecord) -> VersionedRecord {
 impl Report {
     /// Each kind of decision, and how many of them were compared.
     pub fn kinds(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        KINDS.into_iter().zip(self.by_kind)
+        DECISION_KINDS.into_iter().zip(self.decisions_by_kind)
     }
 
-    /// Whether the log lacks what matters most: the restart of a broker with partitions.
+    /// Whether the log lacks the most important case: the restart of a broker with partitions.
     pub const fn is_partial(&self) -> bool {
         !self.has_restart
     }
 
-    pub(super) fn saw(&mut self, time: Timestamp) {
-        self.with_old_elr.clear();
-        self.times.get_or_insert((time, time)).1 = time;
+    /// Records that the next batch of the log begins, whose timestamp is `time`.
+    pub(super) fn start_batch(&mut self, time: Timestamp) {
+        self.partitions_with_elr_bug.clear();
+        let (_, last_time) = self.times.get_or_insert((time, time));
+        *last_time = time;
     }
 
-    pub(super) fn skip(&mut self, why: &'static str) {
+    /// Counts a decision that cannot be compared for this `reason`.
+    pub(super) fn skip(&mut self, reason: &'static str) {
         self.counts.decisions_not_compared += 1;
-        *self.not_compared.entry(why).or_default() += 1;
+        *self.not_compared.entry(reason).or_default() += 1;
     }
 
     pub(super) fn skip_unexplained(&mut self, offset: Offset) {
-        self.skip(UNKNOWN);
+        self.skip(UNKNOWN_CAUSE);
         self.counts.unexplained += 1;
-        self.unexplained
-            .extend((self.counts.unexplained <= KEPT_MAX).then_some(offset));
-    }
-
-    pub(super) fn decided(&mut self, cause: &Cause) {
-        self.counts.decisions += 1;
-        self.by_kind[kind(*cause)] += 1;
-        self.has_restart |= matches!(cause, Cause::Unfence(id) if self.stopped.contains(id));
-        if *cause == Cause::CreateTopic {
-            self.skip(RANDOM);
+        if self.counts.unexplained <= EXAMPLES_MAX {
+            self.unexplained.push(offset);
         }
     }
 
-    /// `image` is the state before the record.
+    /// Counts a decision that is compared.
+    pub(super) fn count_decision(&mut self, cause: &Cause) {
+        self.counts.decisions += 1;
+        self.decisions_by_kind[kind_index(*cause)] += 1;
+        self.has_restart |=
+            matches!(cause, Cause::Unfence(id) if self.stopped_brokers.contains(id));
+
+        // The placement of a new topic's replicas is copied from the log, so it is not compared.
+        if *cause == Cause::CreateTopic {
+            self.skip(RANDOM_PLACEMENT);
+        }
+    }
+
+    /// Compares a record in the log with the one that kraftd writes, and records the result. Either
+    /// may be missing, and `kraftd` is an error if kraftd rejects the request. `image` is the state
+    /// before the record.
     pub(super) fn compare(
         &mut self,
         image: &Image,
         cause: &Cause,
         offset: Offset,
-        log: Option<&VersionedRecord>,
-        own: Result<Option<&VersionedRecord>, &String>,
+        logged: Option<&VersionedRecord>,
+        kraftd: Result<Option<&VersionedRecord>, &String>,
     ) {
-        let (written, counts) = (log.and_then(change_of), &mut self.counts);
-        if let (Cause::Fence(id) | Cause::ShutDown(id), Some(_)) = (cause, written) {
-            self.stopped.insert(*id);
+        let logged_change = logged.and_then(as_partition_change);
+        if let Some(change) = logged_change {
+            if let Cause::Fence(id) | Cause::ShutDown(id) = cause {
+                self.stopped_brokers.insert(*id);
+            }
+            self.counts.changes += 1;
+            self.counts.unclean += u64::from(is_unclean_election(image, change));
         }
-        counts.changes += u64::from(written.is_some());
-        counts.unclean += u64::from(written.is_some_and(|it| is_unclean(image, it)));
-        if own == Ok(log) {
-            counts.equal += 1;
+        if kraftd == Ok(logged) {
+            self.counts.equal += 1;
             return;
         }
-        let decided = own.ok().flatten().and_then(change_of);
-        let faulty = written.filter(|it| has_old_elr(image, it, decided));
-        self.with_old_elr.extend(faulty.map(key_of));
-        let known = match (cause, own) {
-            _ if self.unproven.remove(&offset) => None,
-            (Cause::AssignDirectory(..), Err(why))
-                if why == ErrorCode::LeaderNotAvailable.name() =>
-            {
-                Some(NEW_DISK)
-            }
-            (Cause::Register(_), _)
-                if log.is_none()
-                    && decided
-                        .is_some_and(|it| it.directories.is_some() && it.replicas.is_none()) =>
-            {
-                Some(NEW_DISK)
-            }
-            _ if written.is_some_and(|it| self.with_old_elr.contains(&key_of(it))) => Some(OLD_ELR),
-            _ if written.is_some_and(|it| ends_replacement(image, it)) => Some(REASSIGNMENT_END),
-            (Cause::Elect, _)
-                if written
-                    .zip(decided)
-                    .is_some_and(|it| overrules(image, it.0, it.1)) =>
-            {
-                Some(BEST_COPY)
-            }
-            _ if decided.is_some_and(|it| waits(image, written, it)) => Some(BEST_COPY),
-            _ => decided
-                .filter(|it| ends_earlier(image, written, it))
-                .map(|_| REASSIGNMENT_END),
-        };
-        counts.different += 1;
-        let mut number = counts.different - counts.known;
-        if let Some(why) = known {
-            counts.known += 1;
-            number = *self.known.entry(why).and_modify(|it| *it += 1).or_insert(1);
+
+        let kraftd_change = kraftd.ok().flatten().and_then(as_partition_change);
+        if let Some(change) = logged_change
+            && has_kafka_4_0_elr_bug(image, change, kraftd_change)
+        {
+            self.partitions_with_elr_bug.insert(partition_key(change));
         }
-        let name = |it: &PartitionChangeRecord| {
-            Some(format!(
-                "{}-{}",
-                image.topic_by_id(it.topic_id)?.name(),
-                it.partition_id
-            ))
+
+        // No known reason excuses an election whose rescue record proves nothing.
+        let is_unproven = self.unproven_elections.remove(&offset);
+        let known = if is_unproven {
+            None
+        } else {
+            self.known_reason(image, *cause, logged, kraftd)
         };
-        if number <= KEPT_MAX {
-            self.differences.push(Difference {
-                offset,
-                cause: words(*cause),
-                partition: written.or(decided).and_then(name),
-                log: log.map(without_secrets),
-                own: own.map(|it| it.map(without_secrets)).map_err(String::clone),
-                known,
-            });
+        let count_with_same_reason = self.count_difference(known);
+        if count_with_same_reason > EXAMPLES_MAX {
+            return;
         }
+
+        let partition_name = |change: &PartitionChangeRecord| {
+            let topic = image.topic_by_id(change.topic_id)?;
+            Some(format!("{}-{}", topic.name(), change.partition_id))
+        };
+        self.differences.push(Difference {
+            offset,
+            cause: describe_cause(*cause),
+            partition: logged_change.or(kraftd_change).and_then(partition_name),
+            log: logged.map(without_secrets),
+            own: kraftd
+                .map(|record| record.map(without_secrets))
+                .map_err(String::clone),
+            known,
+        });
+    }
+
+    /// The known reason why the logged record differs from kraftd's, if there is one.
+    fn known_reason(
+        &self,
+        image: &Image,
+        cause: Cause,
+        logged: Option<&VersionedRecord>,
+        kraftd: Result<Option<&VersionedRecord>, &String>,
+    ) -> Option<&'static str> {
+        let logged_change = logged.and_then(as_partition_change);
+        let kraftd_change = kraftd.ok().flatten().and_then(as_partition_change);
+
+        // The safeguard for replaced disks refuses a directory assignment, or changes directories
+        // when a broker registers.
+        let refuses_assignment = matches!(cause, Cause::AssignDirectory(..))
+            && kraftd.is_err_and(|refusal| refusal == ErrorCode::LeaderNotAvailable.name());
+        let changes_directories_on_registration = matches!(cause, Cause::Register(_))
+            && logged.is_none()
+            && kraftd_change
+                .is_some_and(|change| change.directories.is_some() && change.replicas.is_none());
+        if refuses_assignment || changes_directories_on_registration {
+            return Some(NEW_DISK);
+        }
+
+        if let Some(change) = logged_change {
+            if self
+                .partitions_with_elr_bug
+                .contains(&partition_key(change))
+            {
+                return Some(KAFKA_4_0_ELR_BUGS);
+            }
+            if log_ends_replaced_reassignment(image, change) {
+                return Some(REASSIGNMENT_END);
+            }
+        }
+
+        let kraftd_change = kraftd_change?;
+        let elects_other_replica = cause == Cause::Elect
+            && logged_change
+                .is_some_and(|change| log_elects_other_replica(image, change, kraftd_change));
+        if elects_other_replica || log_defers_election(image, logged_change, kraftd_change) {
+            return Some(LOG_COMPARISON);
+        }
+        kraftd_ends_reassignment_earlier(image, logged_change, kraftd_change)
+            .then_some(REASSIGNMENT_END)
+    }
+
+    /// Counts a difference. Returns how many so far have the same `known_reason`, or have none.
+    fn count_difference(&mut self, known_reason: Option<&'static str>) -> u64 {
+        self.counts.different += 1;
+        let Some(reason) = known_reason else {
+            return self.counts.different - self.counts.known;
+        };
+
+        self.counts.known += 1;
+        let count = self.known.entry(reason).or_default();
+        *count += 1;
+        *count
     }
 }

@@ -64,7 +64,10 @@ fn rehearse(world: &World, batches: &[&[VersionedRecord]]) -> [u64; 3] {
 #[test]
 fn failover_from_a_sick_broker_is_not_compared() {
     let mut world = world(vec![partition(&[1, 2, 3], &[1, 2, 3], 1)]);
-    let log = [(Offset(99), change(0, |it| it.leader = 2))];
+    let log = [LoggedRecord {
+        offset: Offset(99),
+        versioned: change(0, |it| it.leader = 2),
+    }];
     assert!(Cause::of(&world.image, &log).is_ok());
     world.config(crate::keys::BROKER, "", crate::keys::SICK_BROKERS, "1");
     assert!(Cause::of(&world.image, &log).is_err());
