@@ -24,9 +24,10 @@ pub(crate) enum ActivationError {
     UnknownBootstrapLevel { level: i16 },
 }
 
-/// The records and whether they must be in one batch. For an empty log these are the bootstrap
-/// records, in a metadata transaction (KIP-868) if the level supports it. For any other log it is
-/// at most the abort of a transaction that a former leader left open.
+/// Returns the first records of a new active controller, and whether they must be in one batch. For
+/// an empty log these are the bootstrap records, in a metadata transaction (KIP-868) if the
+/// metadata.version supports it. For any other log it is at most the abort of a transaction that a
+/// former leader left open.
 ///
 /// # Errors
 /// The reason why this controller must not lead: the log contains a transaction at a level without
@@ -41,15 +42,16 @@ pub(crate) fn records(
              neither reads nor writes ZooKeeper, and brokers in ZooKeeper mode cannot register"
         );
     }
-    let open = view.image.open_transaction();
+
     // The records of an open transaction are aborted, so an incomplete bootstrap is written again.
     let finalized = view.image.settled().features().metadata_version();
     let level = match finalized {
         Some(level) => level,
-        None => bootstrap_level(bootstrap)?,
+        None => bootstrap_metadata_version(bootstrap)?,
     };
+
     let mut records = Vec::new();
-    if let Some(offset) = open {
+    if let Some(offset) = view.image.open_transaction() {
         if !level.supports_transactions() {
             return Err(ActivationError::UnsupportedTransaction { offset, level });
         }
@@ -63,6 +65,7 @@ pub(crate) fn records(
     if finalized.is_some() {
         return Ok((records, true));
     }
+
     let count = bootstrap.len();
     tracing::info!("Writing {count} bootstrap records, metadata.version={level}");
     let in_transaction = level.supports_transactions();
@@ -73,29 +76,35 @@ pub(crate) fn records(
         };
         records.push(Record::BeginTransaction(begin).at(0));
     }
+
     records.extend_from_slice(bootstrap);
-    if bootstrap_feature(bootstrap, ELR_VERSION) > 0 {
+    // Eligible leader replicas need the same `min.insync.replicas` on all nodes (KIP-966).
+    if bootstrap_feature_level(bootstrap, ELR_VERSION) > 0 {
         records.push(default_min_isr(view));
     }
+
     if in_transaction {
         records.push(Record::EndTransaction(EndTransactionRecord::default()).at(0));
     }
     Ok((records, !in_transaction))
 }
 
-fn bootstrap_feature(bootstrap: &[VersionedRecord], name: &str) -> i16 {
+/// The last level that the bootstrap records give the feature `name`, or 0 if they give it none.
+fn bootstrap_feature_level(bootstrap: &[VersionedRecord], name: &str) -> i16 {
     bootstrap
         .iter()
         .rev()
-        .find_map(|it| match &it.record {
+        .find_map(|versioned| match &versioned.record {
             Record::FeatureLevel(record) if record.name == name => Some(record.feature_level),
             _ => None,
         })
         .unwrap_or(0)
 }
 
-fn bootstrap_level(bootstrap: &[VersionedRecord]) -> Result<MetadataVersion, ActivationError> {
-    let level = bootstrap_feature(bootstrap, METADATA_VERSION);
+fn bootstrap_metadata_version(
+    bootstrap: &[VersionedRecord],
+) -> Result<MetadataVersion, ActivationError> {
+    let level = bootstrap_feature_level(bootstrap, METADATA_VERSION);
     MetadataVersion::from_level(level).ok_or(ActivationError::UnknownBootstrapLevel { level })
 }
 

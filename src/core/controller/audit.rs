@@ -23,23 +23,23 @@ use crate::types::{Offset, OneLine, PartitionId, Timestamp, counted};
 
 const TARGET: &str = "kraftd::audit";
 
-/// A line of this size only counts further changes.
+/// Once a line has this many bytes, further changes are counted instead of described.
 const LINE_BYTES: usize = 2_000;
-/// Longer names and values are cut. Every topic name fits.
+/// The length at which a name or value is truncated. Every valid topic name is shorter.
 const TEXT_CHARS_MAX: usize = 256;
-/// Longer principals are cut. The subject of a certificate fits.
+/// The length at which a principal is truncated. It leaves room for the subject of a certificate.
 const PRINCIPAL_CHARS_MAX: usize = 1_024;
 
 const UNSET: &str = "(unset)";
 const REDACTED: &str = "[redacted]";
 
-/// Whether the logger is on.
+/// Whether the audit logger is enabled.
 #[must_use]
 pub fn is_logged() -> bool {
     tracing::enabled!(target: TARGET, tracing::Level::INFO)
 }
 
-/// Who sent an administrative request.
+/// The sender of an administrative request, and the name of its API.
 #[derive(Clone, Debug)]
 pub struct Origin {
     principal: String,
@@ -48,63 +48,62 @@ pub struct Origin {
 }
 
 impl Origin {
-    /// `request` is the name of the API.
+    /// The origin of the request in `context`. `request` is the name of the API.
     #[must_use]
     pub fn new(context: &Context, request: &'static str) -> Self {
         let mut principal = context.principal.to_string();
-        if let Some((at, _)) = principal.char_indices().nth(PRINCIPAL_CHARS_MAX) {
-            principal.replace_range(at.., "...");
+        if let Some((cut_at, _)) = principal.char_indices().nth(PRINCIPAL_CHARS_MAX) {
+            principal.replace_range(cut_at.., "...");
         }
+
         Self {
             principal,
-            address: context.client_address.map(|it| it.to_canonical()),
+            address: context.client_address.map(|ip| ip.to_canonical()),
             request,
         }
     }
 
     fn address(&self) -> String {
-        self.address.map(|it| it.to_string()).unwrap_or_default()
+        self.address.map(|ip| ip.to_string()).unwrap_or_default()
     }
 
-    /// The record that precedes `records` records of the request.
+    /// The audit record that precedes the request's `record_count` records in the metadata log.
     #[must_use]
-    pub fn record(&self, records: usize) -> VersionedRecord {
+    pub fn record(&self, record_count: usize) -> VersionedRecord {
         let audit = Audit {
             principal: self.principal.clone(),
             address: self.address(),
             request: self.request.to_owned(),
-            records: u32::try_from(records).unwrap_or(u32::MAX),
+            records: u32::try_from(record_count).unwrap_or(u32::MAX),
         };
         audit.record().at(0)
     }
 
-    /// Logs changes; `offset` is that of their first record.
+    /// Writes the audit line for `changes`. `offset` is the offset of their first record.
     pub fn log(&self, changes: &dyn Display, offset: Option<Offset>) {
         tracing::info!(
             target: TARGET,
             principal = OneLine(&self.principal).to_string(),
             address = %self.address(),
             request = %self.request,
-            offset = offset.map(|it| it.0),
+            offset = offset.map(|offset| offset.0),
             "{changes}"
         );
     }
 }
 
-/// Changes in a text of limited size.
+/// A description of the changes of one request, as a text of limited size.
 #[derive(Debug, Default)]
 pub struct Summary {
     text: String,
     /// The number of changes that are not in `text`.
-    more: usize,
+    omitted_count: usize,
 }
 
 impl Summary {
-    /// The changes that these records make to `image`.
+    /// Describes the changes that `records` make to `image`.
     #[must_use]
     pub fn of(records: &[VersionedRecord], image: &Image) -> Self {
-        let mut summary = Self::default();
-        let mut rest = records;
         let is_same_change = |a: &VersionedRecord, b: &VersionedRecord| match (&a.record, &b.record)
         {
             (Record::Partition(a), Record::Partition(b)) => a.topic_id == b.topic_id,
@@ -113,39 +112,47 @@ impl Summary {
         let is_deletion = records
             .first()
             .is_some_and(|first| matches!(first.record, Record::RemoveTopic(_)));
+
+        let mut summary = Self::default();
+        let mut later_records = records;
         for group in records.chunk_by(is_same_change) {
-            rest = &rest[group.len()..];
+            later_records = &later_records[group.len()..];
             match &group[0].record {
                 Record::NoOp(_) => {}
-                // The settings of a deleted topic are part of its deletion.
+                // The configs of a deleted topic are part of its deletion.
                 Record::Config(_) if is_deletion => {}
                 record if leftovers::is_removal(image, record) => {}
-                Record::Topic(it) => summary.add(fmt::from_fn(|f| created(f, it, rest))),
+                Record::Topic(topic) => summary.add(fmt::from_fn(|f| {
+                    describe_created_topic(f, topic, later_records)
+                })),
                 // The partitions of a new topic are part of its creation.
-                Record::Partition(it) => {
-                    if let Some(topic) = image.topic_by_id(it.topic_id) {
-                        let (name, old) = (Text(topic.name()), topic.partition_count());
+                Record::Partition(partition) => {
+                    if let Some(topic) = image.topic_by_id(partition.topic_id) {
+                        let name = Text(topic.name());
+                        let old = topic.partition_count();
                         let new = old + group.len();
                         summary.add(format_args!("topic {name}: partitions {old} -> {new}"));
                     }
                 }
-                record => summary.add(fmt::from_fn(|f| describe(f, record, image))),
+                record => summary.add(fmt::from_fn(|f| describe_record(f, record, image))),
             }
         }
         summary
     }
 
-    /// Adds a change, in which all text from outside is a [`Text`].
+    /// Adds the description of one change. The caller must wrap each text from a client in
+    /// [`Text`].
     pub fn add(&mut self, change: impl Display) {
         if self.text.len() >= LINE_BYTES {
-            self.more += 1;
+            self.omitted_count += 1;
             return;
         }
+
         let separator = if self.is_empty() { "" } else { "; " };
         let _ = write!(self.text, "{separator}{change}");
     }
 
-    /// Whether nothing changed.
+    /// Whether the summary has no change.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.text.is_empty()
@@ -154,15 +161,15 @@ impl Summary {
 
 impl Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.more {
+        match self.omitted_count {
             0 => f.write_str(&self.text),
             more => write!(f, "{}; and {}", self.text, counted(more, "more change")),
         }
     }
 }
 
-/// A name or value from outside. Unless it is one plain word, it is quoted and escaped, so that it
-/// cannot pass for another change, field or line.
+/// A name or value that a client has chosen. Unless it is one plain word, it is quoted and escaped,
+/// so that it cannot pass for another change, field or line.
 #[derive(Clone, Copy, Debug)]
 pub struct Text<'a>(pub &'a str);
 
@@ -170,20 +177,21 @@ impl Display for Text<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-:,*/@".contains(&byte);
         match self.0.char_indices().nth(TEXT_CHARS_MAX) {
-            Some((at, _)) => write!(f, "{:?}...", &self.0[..at]),
+            Some((cut_at, _)) => write!(f, "{:?}...", &self.0[..cut_at]),
             None if !self.0.is_empty() && self.0.bytes().all(is_plain) => f.write_str(self.0),
             None => write!(f, "{:?}", self.0),
         }
     }
 }
 
-/// Broker ids.
-fn ids(list: &[i32]) -> String {
-    let ids: Vec<String> = list.iter().map(i32::to_string).collect();
-    match ids.is_empty() {
-        true => "none".to_owned(),
-        false => Text(&ids.join(",")).to_string(),
+/// Formats broker ids as a comma-separated list.
+fn format_broker_ids(broker_ids: &[i32]) -> String {
+    if broker_ids.is_empty() {
+        return "none".to_owned();
     }
+
+    let ids: Vec<String> = broker_ids.iter().map(i32::to_string).collect();
+    Text(&ids.join(",")).to_string()
 }
 
 fn or_unset(value: Option<impl Display>) -> impl Display {
@@ -193,53 +201,62 @@ fn or_unset(value: Option<impl Display>) -> impl Display {
     })
 }
 
-/// `image` is the state before the record.
-fn describe(f: &mut fmt::Formatter<'_>, record: &Record, image: &Image) -> fmt::Result {
+/// Describes the change that one record makes. `image` is the metadata before the record.
+fn describe_record(f: &mut fmt::Formatter<'_>, record: &Record, image: &Image) -> fmt::Result {
     match record {
-        Record::RemoveTopic(it) => match image.topic_by_id(it.topic_id) {
-            Some(topic) => deleted(f, topic),
+        Record::RemoveTopic(removal) => match image.topic_by_id(removal.topic_id) {
+            Some(topic) => describe_deleted_topic(f, topic),
             None => f.write_str(record.name()),
         },
-        Record::PartitionChange(it) => partition(f, it, image),
-        Record::Config(it) => config(f, it, image),
-        Record::ClientQuota(it) => quota(f, it, image),
-        Record::AccessControlEntry(it) => {
+        Record::PartitionChange(change) => describe_partition_change(f, change, image),
+        Record::Config(config) => describe_config_change(f, config, image),
+        Record::ClientQuota(quota) => describe_quota_change(f, quota, image),
+        Record::AccessControlEntry(created) => {
             let entry = Acl {
-                resource_type: it.resource_type,
-                resource_name: it.resource_name.clone(),
-                pattern_type: it.pattern_type,
-                principal: it.principal.clone(),
-                host: it.host.clone(),
-                operation: it.operation,
-                permission_type: it.permission_type,
+                resource_type: created.resource_type,
+                resource_name: created.resource_name.clone(),
+                pattern_type: created.pattern_type,
+                principal: created.principal.clone(),
+                host: created.host.clone(),
+                operation: created.operation,
+                permission_type: created.permission_type,
             };
-            acl(f, "created", &entry)
+            describe_acl(f, "created", &entry)
         }
-        Record::RemoveAccessControlEntry(it) => match image.acls().by_id().get(&it.id) {
-            Some(entry) => acl(f, "deleted", entry),
+        Record::RemoveAccessControlEntry(removal) => match image.acls().by_id().get(&removal.id) {
+            Some(entry) => describe_acl(f, "deleted", entry),
             None => f.write_str(record.name()),
         },
-        Record::UserScramCredential(it) => credential(f, "set", &it.name, it.mechanism),
-        Record::RemoveUserScramCredential(it) => credential(f, "deleted", &it.name, it.mechanism),
-        Record::DelegationToken(it) => token(f, it, image),
-        Record::RemoveDelegationToken(it) => {
-            let owner = image.tokens().get(&it.token_id).map(|it| Text(&it.owner));
-            let (id, owner) = (Text(&it.token_id), or_unset(owner));
+        Record::UserScramCredential(credential) => {
+            describe_credential(f, "set", &credential.name, credential.mechanism)
+        }
+        Record::RemoveUserScramCredential(removal) => {
+            describe_credential(f, "deleted", &removal.name, removal.mechanism)
+        }
+        Record::DelegationToken(token) => describe_token(f, token, image),
+        Record::RemoveDelegationToken(removal) => {
+            let token = image.tokens().get(&removal.token_id);
+            let id = Text(&removal.token_id);
+            let owner = or_unset(token.map(|token| Text(&token.owner)));
             write!(f, "deleted delegation token {id} of {owner}")
         }
-        Record::FeatureLevel(it) => {
-            let levels = [image.features().level(&it.name), it.feature_level];
-            let [old, new] = levels.map(|level| match it.name == METADATA_VERSION {
-                true => MetadataVersion(level).name().to_owned(),
-                false => level.to_string(),
-            });
-            write!(f, "feature {} {old} -> {new}", Text(&it.name))
+        Record::FeatureLevel(feature) => {
+            let format_level = |level: i16| {
+                if feature.name == METADATA_VERSION {
+                    MetadataVersion(level).name().to_owned()
+                } else {
+                    level.to_string()
+                }
+            };
+            let old = format_level(image.features().level(&feature.name));
+            let new = format_level(feature.feature_level);
+            write!(f, "feature {} {old} -> {new}", Text(&feature.name))
         }
-        Record::UnregisterBroker(it) => write!(f, "unregistered broker {}", it.broker_id),
-        Record::UnregisterController(it) => {
-            write!(f, "unregistered controller {}", it.controller_id)
+        Record::UnregisterBroker(removal) => write!(f, "unregistered broker {}", removal.broker_id),
+        Record::UnregisterController(removal) => {
+            write!(f, "unregistered controller {}", removal.controller_id)
         }
-        Record::ClearElr(it) => match it.topic_name.as_str() {
+        Record::ClearElr(clearing) => match clearing.topic_name.as_str() {
             "" => f.write_str("cleared the eligible leader replicas of all topics"),
             name => write!(f, "cleared the eligible leader replicas of {}", Text(name)),
         },
@@ -247,58 +264,68 @@ fn describe(f: &mut fmt::Formatter<'_>, record: &Record, image: &Image) -> fmt::
     }
 }
 
-fn topic_size(f: &mut fmt::Formatter<'_>, partitions: usize, replicas: usize) -> fmt::Result {
-    let (partitions, replicas) = (
-        counted(partitions, "partition"),
-        counted(replicas, "replica"),
-    );
+fn describe_topic_size(
+    f: &mut fmt::Formatter<'_>,
+    partitions: usize,
+    replicas: usize,
+) -> fmt::Result {
+    let partitions = counted(partitions, "partition");
+    let replicas = counted(replicas, "replica");
     write!(f, " ({partitions}, {replicas})")
 }
 
-/// `rest` are the records after that of the topic.
-fn created(
+/// Describes a new topic. Its partitions are among `later_records`, which follow its TopicRecord.
+fn describe_created_topic(
     f: &mut fmt::Formatter<'_>,
     topic: &TopicRecord,
-    rest: &[VersionedRecord],
+    later_records: &[VersionedRecord],
 ) -> fmt::Result {
-    let own = rest.iter().map(|it| &it.record);
-    let own = own.take_while(|it| !matches!(it, Record::Topic(_)));
-    let mut replicas = own.filter_map(|record| match record {
-        Record::Partition(it) => Some(it.replicas.len()),
+    let topic_records = later_records
+        .iter()
+        .map(|versioned| &versioned.record)
+        .take_while(|record| !matches!(record, Record::Topic(_)));
+    let mut replica_counts = topic_records.filter_map(|record| match record {
+        Record::Partition(partition) => Some(partition.replicas.len()),
         _ => None,
     });
+
     write!(f, "created topic {}", Text(&topic.name))?;
-    match replicas.next() {
-        Some(first) => topic_size(f, 1 + replicas.count(), first),
+    match replica_counts.next() {
+        Some(replication_factor) => {
+            describe_topic_size(f, 1 + replica_counts.count(), replication_factor)
+        }
         None => Ok(()),
     }
 }
 
-fn deleted(f: &mut fmt::Formatter<'_>, topic: TopicRef<'_>) -> fmt::Result {
+fn describe_deleted_topic(f: &mut fmt::Formatter<'_>, topic: TopicRef<'_>) -> fmt::Result {
     write!(f, "deleted topic {}", Text(topic.name()))?;
     let first = topic.partition(PartitionId(0));
-    let replicas = first.map_or(0, |it| it.replicas().len());
-    topic_size(f, topic.partition_count(), replicas)
+    let replicas = first.map_or(0, |partition| partition.replicas().len());
+    describe_topic_size(f, topic.partition_count(), replicas)
 }
 
-fn partition(
+fn describe_partition_change(
     f: &mut fmt::Formatter<'_>,
     change: &PartitionChangeRecord,
     image: &Image,
 ) -> fmt::Result {
     let index = change.partition_id;
     let topic = image.topic_by_id(change.topic_id);
-    let found = topic.and_then(|it| Some((it.name(), it.partition(PartitionId(index))?)));
-    let Some((name, old)) = found else {
+    let name_and_state =
+        topic.and_then(|topic| Some((topic.name(), topic.partition(PartitionId(index))?)));
+    let Some((name, old)) = name_and_state else {
         return write!(f, "partition {index} of a new topic");
     };
     write!(f, "partition {}-{index}", Text(name))?;
-    let leader = |id: i32| Vec::from_iter((id >= 0).then_some(id));
-    // -2 is no change.
-    let new_leader = (change.leader != -2).then(|| leader(change.leader));
+
+    let leader_as_list = |id: i32| Vec::from_iter((id >= 0).then_some(id));
+    // In the record, a leader of -2 means that the leader does not change.
+    let new_leader = (change.leader != -2).then(|| leader_as_list(change.leader));
+
     let mut separator = ':';
     for (field, old, new) in [
-        ("leader", &leader(old.leader())[..], &new_leader),
+        ("leader", &leader_as_list(old.leader())[..], &new_leader),
         ("replicas", old.replicas(), &change.replicas),
         ("adding", old.adding(), &change.adding_replicas),
         ("removing", old.removing(), &change.removing_replicas),
@@ -306,15 +333,25 @@ fn partition(
         ("ELR", old.elr(), &change.eligible_leader_replicas),
     ] {
         if let Some(new) = new.as_deref().filter(|new| *new != old) {
-            write!(f, "{separator} {field} {} -> {}", ids(old), ids(new))?;
+            write!(
+                f,
+                "{separator} {field} {} -> {}",
+                format_broker_ids(old),
+                format_broker_ids(new)
+            )?;
             separator = ',';
         }
     }
     Ok(())
 }
 
-fn config(f: &mut fmt::Formatter<'_>, record: &ConfigRecord, image: &Image) -> fmt::Result {
-    let (kind, key) = (record.resource_type, record.name.as_str());
+fn describe_config_change(
+    f: &mut fmt::Formatter<'_>,
+    record: &ConfigRecord,
+    image: &Image,
+) -> fmt::Result {
+    let kind = record.resource_type;
+    let key = record.name.as_str();
     let noun = match kind {
         keys::TOPIC => "topic",
         keys::BROKER => "broker",
@@ -327,22 +364,30 @@ fn config(f: &mut fmt::Formatter<'_>, record: &ConfigRecord, image: &Image) -> f
         name if (kind, name) == (APART.kind, &APART.name) => write!(f, "{noun} (default)")?,
         name => write!(f, "{noun} {}", Text(name))?,
     }
+
     let name = record.resource_name.clone();
     let old = image.config(&ConfigResource { kind, name });
     let is_secret = keys::is_secret(kind, key);
-    let [old, new] = [old.and_then(|it| it.get(key)), record.value.as_deref()].map(|value| {
-        or_unset(value.map(|value| match is_secret {
-            true => REDACTED.to_owned(),
-            false => Text(value).to_string(),
-        }))
-    });
+    let format_value = |value: &str| {
+        if is_secret {
+            REDACTED.to_owned()
+        } else {
+            Text(value).to_string()
+        }
+    };
+    let old = or_unset(old.and_then(|configs| configs.get(key)).map(format_value));
+    let new = or_unset(record.value.as_deref().map(format_value));
     write!(f, ": {} {old} -> {new}", Text(key))
 }
 
-fn quota(f: &mut fmt::Formatter<'_>, record: &ClientQuotaRecord, image: &Image) -> fmt::Result {
+fn describe_quota_change(
+    f: &mut fmt::Formatter<'_>,
+    record: &ClientQuotaRecord,
+    image: &Image,
+) -> fmt::Result {
     let parts = record.entity.iter();
     let entity: QuotaEntity = parts
-        .map(|it| (it.entity_type.clone(), it.entity_name.clone()))
+        .map(|part| (part.entity_type.clone(), part.entity_name.clone()))
         .collect();
     f.write_str("quota of")?;
     for (kind, name) in &entity {
@@ -351,13 +396,14 @@ fn quota(f: &mut fmt::Formatter<'_>, record: &ClientQuotaRecord, image: &Image) 
             None => write!(f, " {} (default)", Text(kind))?,
         }
     }
+
     let old = image.quotas().get(&entity);
-    let old = or_unset(old.and_then(|it| it.get(&record.key)));
+    let old = or_unset(old.and_then(|quotas| quotas.get(&record.key)));
     let new = or_unset((!record.remove).then_some(record.value));
     write!(f, ": {} {old} -> {new}", Text(&record.key))
 }
 
-fn acl(f: &mut fmt::Formatter<'_>, verb: &str, acl: &Acl) -> fmt::Result {
+fn describe_acl(f: &mut fmt::Formatter<'_>, verb: &str, acl: &Acl) -> fmt::Result {
     write!(
         f,
         "{verb} ACL {} {} {} on {} {} ({}) from {}",
@@ -371,7 +417,12 @@ fn acl(f: &mut fmt::Formatter<'_>, verb: &str, acl: &Acl) -> fmt::Result {
     )
 }
 
-fn credential(f: &mut fmt::Formatter<'_>, verb: &str, user: &str, mechanism: i8) -> fmt::Result {
+fn describe_credential(
+    f: &mut fmt::Formatter<'_>,
+    verb: &str,
+    user: &str,
+    mechanism: i8,
+) -> fmt::Result {
     let bits = if mechanism == 1 { 256 } else { 512 };
     write!(
         f,
@@ -380,9 +431,15 @@ fn credential(f: &mut fmt::Formatter<'_>, verb: &str, user: &str, mechanism: i8)
     )
 }
 
-fn token(f: &mut fmt::Formatter<'_>, record: &DelegationTokenRecord, image: &Image) -> fmt::Result {
-    let (id, owner) = (Text(&record.token_id), Text(&record.owner));
+fn describe_token(
+    f: &mut fmt::Formatter<'_>,
+    record: &DelegationTokenRecord,
+    image: &Image,
+) -> fmt::Result {
+    let id = Text(&record.token_id);
+    let owner = Text(&record.owner);
     let new = iso_time(Timestamp(record.expiration_timestamp));
+
     match image.tokens().get(&record.token_id) {
         Some(old) => {
             let old = iso_time(old.expires_at);

@@ -1,4 +1,4 @@
-//! Passes each request to its rule.
+//! Passes each request to its handler.
 
 use super::brokers::{heartbeat, producer_ids, register_broker, register_controller, unregister};
 use super::configs::{self, quotas};
@@ -21,6 +21,7 @@ pub fn decide(
     request: Request,
 ) -> Result<Decision, ApiError> {
     soft.safeguards.on_request(view, &request);
+
     match request {
         Request::AllocateProducerIds(body) => producer_ids::decide(view, &body),
         Request::AlterPartition(body) => alter_partition::decide(view, soft, version, body),
@@ -72,16 +73,17 @@ fn elect_before_claims_are_erased(
     soft: &mut SoftState,
     mut decision: Decision,
 ) -> Result<Decision, ApiError> {
-    let claims = soft.safeguards.claims_erased_by(view, &decision.records);
+    let erased_claims = soft.safeguards.claims_erased_by(view, &decision.records);
     let elections = soft
         .safeguards
-        .end_waits(view, &claims, decision.records.len())?;
+        .end_waits(view, &erased_claims, decision.records.len())?;
+
     decision.records.splice(..0, elections);
     Ok(decision)
 }
 
-/// Whether Java refuses all items before its queue, so that a timeout of 0 does not hide why.
-/// librdkafka reports such a timeout as a success.
+/// Whether the Java controller would reject all items of the request before it queues the request.
+/// Then a timeout of 0 must not hide the errors: librdkafka reports such a timeout as a success.
 pub fn is_refused_at_once(view: &View<'_>, context: &Context, request: &Request) -> bool {
     match request {
         Request::CreateTopics(body) => create_topics::refuses_all(view, context, body),

@@ -1,4 +1,5 @@
-//! UpdateFeatures (KIP-584, KIP-778, KIP-1022): changes finalized levels, all or none.
+//! UpdateFeatures (KIP-584, KIP-778, KIP-1022): changes finalized feature levels. The updates of
+//! one request are applied together or not at all.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,16 +20,16 @@ use crate::types::features::{
 use crate::types::java_order::as_hashed;
 use crate::types::{ApiError, ErrorCode, NodeId};
 
-/// The upgrade type of a higher level.
+/// The `UpgradeType` that asks for a higher level.
 const UPGRADE: i8 = 1;
-/// The upgrade type of a lower level without loss of metadata.
+/// The `UpgradeType` that asks for a lower level, provided that no metadata is lost.
 const SAFE_DOWNGRADE: i8 = 2;
-/// The upgrade type of a lower level with loss of metadata. No release supports it for
-/// `metadata.version`.
+/// The `UpgradeType` that asks for a lower level even if metadata is lost. No Kafka release
+/// supports it for `metadata.version`.
 const UNSAFE_DOWNGRADE: i8 = 3;
 
-/// The last version whose response has a result for each feature.
-const VERSION_OF_RESULTS_MAX: i16 = 1;
+/// The last version of UpdateFeatures whose response has a result for each feature.
+const LAST_VERSION_WITH_RESULTS: i16 = 1;
 
 /// Why the update of one feature is rejected. Clients get these messages, which are Java's.
 #[derive(Debug, thiserror::Error)]
@@ -101,7 +102,8 @@ impl fmt::Display for RegisteredNode {
     }
 }
 
-/// Handles UpdateFeatures v0 to v2. As in Java, the flag `AllowDowngrade` of version 0 is ignored.
+/// Handles UpdateFeatures v0 to v2. Like the Java controller, it ignores the flag `AllowDowngrade`
+/// of version 0.
 ///
 /// # Errors
 /// `POLICY_VIOLATION` if the request is too large.
@@ -111,36 +113,40 @@ pub(super) fn decide(
     request: &UpdateFeaturesRequest,
 ) -> Result<Decision, ApiError> {
     bounded_items(request.feature_updates.len())?;
+
     let updates = request.feature_updates.iter();
     let updates: IndexMap<&str, &FeatureUpdateKey> = updates
         .map(|update| (update.feature.as_str(), update))
         .collect();
-    // Java's order decides which of several errors is reported, and the order of the records.
+    // The order of Java's HashMap decides which of several errors is reported, and the order of the
+    // records.
     let updates = as_hashed(updates);
-    let mut response = UpdateFeaturesResponse::default();
-    let mut records = match update_all(view, &updates) {
+    let mut records = match records_for_updates(view, &updates) {
         Ok(records) => records,
         Err(error) => return Ok(Decision::only(refused(&error.to_string()))),
     };
-    if version <= VERSION_OF_RESULTS_MAX {
-        let done = |update: &FeatureUpdateKey| {
+
+    let mut response = UpdateFeaturesResponse::default();
+    if version <= LAST_VERSION_WITH_RESULTS {
+        let success_result = |update: &FeatureUpdateKey| {
             UpdatableFeatureResult::default()
                 .with_feature(update.feature.clone())
                 .with_error_message(Some("NONE".into()))
         };
-        response.results = request.feature_updates.iter().map(done).collect();
+        response.results = request.feature_updates.iter().map(success_result).collect();
     }
     response.error_message = None;
     if request.validate_only {
         records.clear();
     }
-    // Downgrades were rejected above.
-    let upgrade = updates
+
+    // The Raft layer writes a new kraft.version itself. Downgrades of it were rejected above.
+    let new_kraft_version = updates
         .get(KRAFT_VERSION)
         .and_then(|update| u16::try_from(update.max_version_level).ok())
         .filter(|level| i32::from(*level) > i32::from(view.kraft_version));
     let mut decision = Decision::atomic(records, Reply::UpdateFeatures(response));
-    decision.kraft_version = upgrade.map(|level| KraftUpgrade {
+    decision.kraft_version = new_kraft_version.map(|level| KraftUpgrade {
         level,
         validate_only: request.validate_only,
     });
@@ -159,7 +165,8 @@ pub fn refused(reason: &str) -> Reply {
     Reply::UpdateFeatures(response)
 }
 
-fn update_all(
+/// Validates all updates and returns their records, or the first error.
+fn records_for_updates(
     view: &View<'_>,
     updates: &IndexMap<&str, &FeatureUpdateKey>,
 ) -> Result<Vec<VersionedRecord>, UpdateError> {
@@ -167,18 +174,21 @@ fn update_all(
     let mut proposed: BTreeMap<&str, i16> = view.image.features().iter().collect();
     let levels = updates.iter();
     proposed.extend(levels.map(|(name, update)| (*name, update.max_version_level)));
+
     let mut records = Vec::new();
-    let elr = updates.get(ELR_VERSION);
-    if elr.is_some_and(|update| update.max_version_level > 0) {
+    let elr_update = updates.get(ELR_VERSION);
+    if elr_update.is_some_and(|update| update.max_version_level > 0) {
         records.extend(min_isr_records(view));
     }
     for (name, update) in updates {
-        records.extend(update_one(view, name, update, &proposed)?);
+        records.extend(record_for_update(view, name, update, &proposed)?);
     }
     Ok(records)
 }
 
-fn update_one(
+/// Validates the update of one feature and returns its record. `proposed` has the levels of all
+/// features after the request.
+fn record_for_update(
     view: &View<'_>,
     name: &str,
     update: &FeatureUpdateKey,
@@ -204,11 +214,11 @@ fn update_one(
     }
     check_support(view, name, level).map_err(invalid)?;
 
-    let upgrade = update.upgrade_type == UPGRADE;
-    if level < current && upgrade {
+    let is_upgrade = update.upgrade_type == UPGRADE;
+    if level < current && is_upgrade {
         return Err(invalid(InvalidUpdate::UpgradeToLowerLevel));
     }
-    if level > current && !upgrade {
+    if level > current && !is_upgrade {
         return Err(invalid(InvalidUpdate::DowngradeToHigherLevel));
     }
 
@@ -217,7 +227,7 @@ fn update_one(
         KRAFT_VERSION if level < current => return Err(invalid(InvalidUpdate::KraftDowngrade)),
         // The quorum writes the level. The reply is sent after the commit of this NoOp record.
         KRAFT_VERSION => {
-            return Ok(upgrade.then(|| Record::NoOp(NoOpRecord::default()).at(0)));
+            return Ok(is_upgrade.then(|| Record::NoOp(NoOpRecord::default()).at(0)));
         }
         _ => check_dependencies(name, level, proposed).map_err(invalid)?,
     }
@@ -229,8 +239,8 @@ fn update_one(
     Ok(Some(Record::FeatureLevel(record).at(0)))
 }
 
-/// Every node must support the level: this one, all registered brokers and, at levels at which
-/// controllers register, all controllers and voters.
+/// Checks that every node supports the feature level: this controller, all registered brokers and,
+/// if the metadata.version lets controllers register, all controllers and voters.
 fn check_support(view: &View<'_>, name: &str, level: i16) -> Result<(), InvalidUpdate> {
     let local_id = view.settings.node_id;
     let local_range = view.settings.supported_features.get(name).copied();
@@ -255,9 +265,9 @@ fn check_support(view: &View<'_>, name: &str, level: i16) -> Result<(), InvalidU
         }
     }
 
-    let is_known = |id: &NodeId| *id == local_id || view.image.controllers().contains_key(id);
+    let is_registered = |id: &NodeId| *id == local_id || view.image.controllers().contains_key(id);
     let mut voters = view.settings.static_voters.iter().chain(view.voters);
-    match voters.find(|id| !is_known(id)) {
+    match voters.find(|id| !is_registered(id)) {
         Some(id) => Err(InvalidUpdate::UnregisteredVoter(*id)),
         None => Ok(()),
     }
@@ -279,9 +289,11 @@ fn check_range(
     Err(InvalidUpdate::UnsupportedLevel { node, min, max })
 }
 
+/// Rejects a downgrade of `metadata.version` across a level that changed the metadata format.
 fn check_metadata_version(current: i16, level: i16, upgrade_type: i8) -> Result<(), UpdateError> {
-    let changed = MetadataVersion(current).metadata_changed_between(MetadataVersion(level));
-    if level >= current || !changed {
+    let has_format_changed =
+        MetadataVersion(current).metadata_changed_between(MetadataVersion(level));
+    if level >= current || !has_format_changed {
         return Ok(());
     }
 
@@ -292,7 +304,7 @@ fn check_metadata_version(current: i16, level: i16, upgrade_type: i8) -> Result<
     }
 }
 
-/// Checks the other features that the level depends on.
+/// Checks that the `proposed` levels of other features meet the dependencies of this feature level.
 fn check_dependencies(
     name: &str,
     level: i16,
@@ -309,13 +321,16 @@ fn check_dependencies(
 /// Eligible leader replicas need a `min.insync.replicas` that is the same on all nodes (KIP-966):
 /// sets the default of the cluster if it has none, and deletes the values of single brokers.
 fn min_isr_records(view: &View<'_>) -> Vec<VersionedRecord> {
-    let cluster = view.image.config(&ConfigResource::all_brokers());
-    let is_set = cluster.is_some_and(|map| map.get(MIN_ISR).is_some());
-    let default = (!is_set).then(|| default_min_isr(view));
-    let brokers = view.image.configs_of(configs::BROKER);
-    let brokers = brokers.filter(|(name, map)| !name.is_empty() && map.get(MIN_ISR).is_some());
-    let deleted = brokers.map(|(name, _)| min_isr_record(name, None));
-    default.into_iter().chain(deleted).collect()
+    let cluster_configs = view.image.config(&ConfigResource::all_brokers());
+    let has_default = cluster_configs.is_some_and(|configs| configs.get(MIN_ISR).is_some());
+    let default = (!has_default).then(|| default_min_isr(view));
+
+    let deletions = view
+        .image
+        .configs_of(configs::BROKER)
+        .filter(|(broker, configs)| !broker.is_empty() && configs.get(MIN_ISR).is_some())
+        .map(|(broker, _)| min_isr_record(broker, None));
+    default.into_iter().chain(deletions).collect()
 }
 
 const MIN_ISR: &str = "min.insync.replicas";

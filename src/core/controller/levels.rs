@@ -1,10 +1,10 @@
-//! Finalized features that rules depend on.
+//! The finalized feature levels that the request handlers depend on.
 
 use crate::image::Image;
 use crate::types::features::{ELR_VERSION, MetadataVersion};
 
-/// The finalized metadata.version. Only tests run rules before the bootstrap records and get the
-/// lowest level.
+/// The finalized metadata.version, or the lowest level if there is none. Only tests run a handler
+/// before the bootstrap records have finalized one.
 #[must_use]
 pub fn metadata_version(image: &Image) -> MetadataVersion {
     let finalized = image.features().metadata_version();

@@ -1,13 +1,137 @@
-//! The rules of the active controller: `decide(view, soft, request) -> Decision`.
+//! The active controller: one *rule*, or handler, for each request and each periodic task.
 //!
-//! A rule reads the working image (which may be ahead of the committed one), the settings and the
-//! soft state, and returns records and a reply. It cannot change the image: `node` replays the
-//! records on the working image, appends them, and sends the reply once their last offset is
-//! committed. A decision without records also waits for the highest pending offset, because it was
-//! computed from uncommitted state.
+//! A handler has the form `decide(view, soft, request) -> Decision`. It reads the working image
+//! (which may be ahead of the committed one), the settings and the soft state, and returns records
+//! and a reply. It does no IO and cannot change the image.
 //!
 //! [`SoftState`] is the state that is not replicated: heartbeat times, deadlines, the placement
 //! seed. It is created anew whenever this node becomes the active controller.
+//!
+//! # From the socket to the disk, and back
+//!
+//! An AlterPartition takes this way, like every request in the first four tables below. These
+//! paths are relative to `src/`.
+//!
+//! 1. `shell/server/connection.rs` reads the frame. `shell/server/dispatch/mod.rs` decodes and
+//!    authorizes it by its row in `shell/wire/api_table.rs`. `shell/server/dispatch/submit.rs`
+//!    passes it to the node, which `runtime/core.rs` runs.
+//! 2. `controller_request` in `core/node/leader/mod.rs` checks that this node is the active
+//!    controller and not overloaded. It calls [`decide`], which selects the handler.
+//! 3. `append` in `core/node/leader/append.rs` replays the decision's records on the working image,
+//!    and `propose` hands their batch to Raft. `core/node/leader/replies.rs` holds the reply back.
+//! 4. `append` in `core/raft/leader/mod.rs` asks for the write, and `core/node/disk.rs` turns that
+//!    into a command for the disk. `shell/storage/store/mod.rs` executes it: `append` and `sync` in
+//!    `shell/storage/log/mod.rs` write and fsync the segment. Meanwhile, the other voters fetch the
+//!    batch (`core/raft/leader/serve.rs`).
+//! 5. Once a majority has it on disk, `advance_high_watermark` in `core/raft/leader/mod.rs` commits
+//!    it. `release_committed_replies` in `core/node/leader/replies.rs` then releases the reply,
+//!    which `submit.rs` returns to the connection. A reply without records also waits for the last
+//!    uncommitted offset, because it was computed from uncommitted state.
+//!
+//! # Where each request is handled
+//!
+//! Paths are relative to this folder. The last column names the class that does the same job in
+//! Kafka 4.4; "none" marks a job that only kraftd has.
+//!
+//! **Brokers and controllers**
+//!
+//! | request | file | function | in Kafka |
+//! |---|---|---|---|
+//! | BrokerRegistration | `brokers/register_broker.rs` | `decide` | ClusterControlManager |
+//! | BrokerHeartbeat | `brokers/heartbeat.rs` | `decide` | ReplicationControlManager |
+//! | the broker's next state | `brokers/heartbeat.rs` | `next_state` | BrokerHeartbeatManager |
+//! | UnregisterBroker | `brokers/unregister.rs` | `broker` | ReplicationControlManager |
+//! | ControllerRegistration | `brokers/register_controller.rs` | `decide` | ClusterControlManager |
+//! | UnregisterController | `brokers/unregister.rs` | `controller` | ClusterControlManager |
+//! | AllocateProducerIds | `brokers/producer_ids.rs` | `decide` | ProducerIdControlManager |
+//! | UpdateFeatures | `features.rs` | `decide` | FeatureControlManager |
+//!
+//! **Partitions**
+//!
+//! | request | file | function | in Kafka |
+//! |---|---|---|---|
+//! | AlterPartition | `partitions/alter_partition.rs` | `decide` | ReplicationControlManager |
+//! | ElectLeaders | `partitions/elect_leaders.rs` | `decide` | ReplicationControlManager |
+//! | AlterPartitionReassignments | `partitions/reassign.rs` | `decide` | as for ElectLeaders |
+//! | ListPartitionReassignments | `partitions/reassign.rs` | `list` | ReplicationControlManager |
+//! | AssignReplicasToDirs | `partitions/assign_dirs.rs` | `decide` | ReplicationControlManager |
+//! | a change's record | `partitions/partition_change.rs` | `record` | PartitionChangeBuilder |
+//! | a partition's leader | `partitions/election.rs` | `kafka_choice` | PartitionChangeBuilder |
+//!
+//! **Topics**
+//!
+//! | request | file | function | in Kafka |
+//! |---|---|---|---|
+//! | CreateTopics | `topics/create_topics.rs` | `decide` | ReplicationControlManager |
+//! | CreatePartitions | `topics/create_partitions.rs` | `decide` | ReplicationControlManager |
+//! | DeleteTopics | `topics/delete_topics.rs` | `decide` | ReplicationControlManager |
+//! | replica placement | `topics/placement.rs` | `place` | StripedReplicaPlacer |
+//! | mutation quota | `topics/mutation_quota.rs` | `charge` | ControllerMutationQuotaManager |
+//!
+//! **Configs and security**
+//!
+//! | request | file | function | in Kafka |
+//! |---|---|---|---|
+//! | AlterConfigs | `configs/legacy.rs` | `decide` | ConfigurationControlManager |
+//! | IncrementalAlterConfigs | `configs/incremental.rs` | `decide` | ConfigurationControlManager |
+//! | AlterClientQuotas | `configs/quotas.rs` | `decide` | ClientQuotaControlManager |
+//! | CreateAcls | `security/acls/mod.rs` | `create` | AclControlManager |
+//! | DeleteAcls | `security/acls/mod.rs` | `delete` | AclControlManager |
+//! | AlterUserScramCredentials | `security/scram.rs` | `decide` | ScramControlManager |
+//! | CreateDelegationToken | `security/tokens/mod.rs` | `create` | DelegationTokenControlManager |
+//! | RenewDelegationToken | `security/tokens/mod.rs` | `renew` | DelegationTokenControlManager |
+//! | ExpireDelegationToken | `security/tokens/mod.rs` | `expire` | DelegationTokenControlManager |
+//!
+//! **Without the active controller.** Every controller serves these in
+//! `shell/server/dispatch/mod.rs`, from its committed image or its own log levels. That folder also
+//! answers ApiVersions, DescribeCluster and SASL, and unwraps an Envelope. The map of the Raft
+//! requests is in `core/raft/mod.rs`.
+//!
+//! | request | file | function | in Kafka |
+//! |---|---|---|---|
+//! | DescribeConfigs | `configs/describe.rs` | `describe` | ConfigHelper |
+//! | a change of log levels | `configs/loggers.rs` | `take` | RuntimeLoggerManager |
+//! | DescribeAcls | `security/acls/mod.rs` | `describe` | AclApis |
+//! | DescribeUserScramCredentials | `security/scram.rs` | `describe` | ScramImage |
+//! | DescribeDelegationToken | `security/tokens/describe.rs` | `describe` | KafkaApis (brokers) |
+//! | the ACL check of a request | `security/authorize/mod.rs` | `decide` | StandardAuthorizer |
+//!
+//! # Timers and periodic tasks
+//!
+//! `run_periodic` in `core/node/leader/mod.rs` takes turns between the unfinished requests (first
+//! row) and [`periodic::run`], which runs the first due task in the order of the other rows. Their
+//! records take the same way from step 3 on. Kafka schedules its tasks in
+//! `PeriodicTaskControlManager`.
+//!
+//! | task | file | function | in Kafka |
+//! |---|---|---|---|
+//! | the next step of a large request | `works.rs` | `step` | none |
+//! | crash detection | `safeguards/crash_detection/mod.rs` | `run_timers` | none |
+//! | expired sessions | `periodic.rs` | `fence_expired_sessions` | ReplicationControlManager |
+//! | expired tokens | `security/tokens/mod.rs` | `remove_expired` | DelegationTokenControlManager |
+//! | NoOpRecord | `periodic.rs` | `run_task` | QuorumController |
+//! | replicas on replaced disks | `safeguards/replaced_disks.rs` | `step` | none |
+//! | log comparisons | `safeguards/log_comparison/comparisons.rs` | `step` | none |
+//! | sick brokers | `safeguards/sick_brokers/failover.rs` | `step` | none |
+//! | wait-for-sync | `safeguards/wait_for_sync.rs` | `update_catching_up_brokers` | none |
+//! | preferred elections | `partitions/elections.rs` | `step` | ReplicationControlManager |
+//! | unclean elections | `partitions/elections.rs` | `step` | ReplicationControlManager |
+//! | the next step of a fencing, unfencing or shutdown | `brokers/handover.rs` | `step` | none |
+//! | demoted brokers | `safeguards/demotion.rs` | `step` | none |
+//!
+//! # Other events
+//!
+//! | event | file | function | in Kafka |
+//! |---|---|---|---|
+//! | this node becomes active | `activation.rs` | `records` | ActivationRecordsGenerator |
+//! | a heartbeat under overload | `brokers/heartbeat.rs` | `renew_session` | QuorumController |
+//! | a broker's connections close, or a port probe ends | `brokers/signs.rs` | `observe` | none |
+//! | a broker fetches the metadata log | `safeguards/events.rs` | `on_metadata_fetch` | none |
+//! | a broker answers a query about its logs | `safeguards/events.rs` | `on_answer` | none |
+//! | a request's records cannot be written | `brokers/heartbeat.rs` | `restore` | none |
+//! | a periodic task's records cannot be written | `periodic.rs` | `left_undone` | none |
+//! | an admin request gets its audit line | `audit.rs` | `log` | none |
+//! | `kraftd rehearse` reads a batch | `rehearsal/mod.rs` | `apply` | none |
 
 pub(crate) mod activation;
 pub mod audit;
@@ -50,31 +174,31 @@ pub use self::settings::Settings;
 
 /// State of the active controller that is not replicated.
 pub struct SoftState {
-    /// Randomness for placement and ids.
+    /// The random numbers for replica placement and for new ids.
     pub rng: SplitMix,
     /// Broker sessions and the state that brokers reported last.
     pub brokers: brokers::sessions::Sessions,
-    /// Default configuration of new topics, for CreateTopics responses.
+    /// The cached default configs of new topics, for CreateTopics responses.
     pub topic_configs: topics::topic_config_cache::TopicConfigCache,
-    /// Leadership changes of brokers that need more than one step.
+    /// The fencings, unfencings and controlled shutdowns that need more than one step.
     pub handovers: brokers::handover::Handovers,
-    /// kraftd's own rules.
+    /// The state of the safeguards, which kraftd adds to Kafka's rules for leaders and ISRs.
     pub safeguards: safeguards::Safeguards,
-    /// Requests that need more than one step.
+    /// The queue of requests that need more than one step.
     pub works: works::WorkQueue,
     /// When the next NoOp record is due.
     pub noop_due: Instant,
-    /// When broker sessions are checked next; none expires before.
+    /// When the broker sessions are checked next. No session expires before that time.
     pub fencing_due: Instant,
     /// HMACs of delegation tokens, and the time of the next expiry check.
     pub tokens: security::tokens::Tokens,
-    /// Token buckets of `controller_mutation_rate`.
+    /// The token buckets of the `controller_mutation_rate` quota (KIP-599).
     pub mutations: topics::mutation_quota::Buckets,
-    /// Rejected broker registrations that were logged.
+    /// The rejected broker registrations that were logged recently, to avoid repeated lines.
     rejections: brokers::rejection_log::RejectionLog,
-    /// Periodic preferred leader elections.
+    /// The schedule and progress of the periodic preferred leader elections.
     preferred: Round,
-    /// Periodic unclean leader elections.
+    /// The schedule and progress of the periodic unclean leader elections.
     unclean: Round,
 }
 
@@ -101,18 +225,18 @@ impl SoftState {
     }
 }
 
-/// The result of a rule.
+/// What a request handler has decided: the records to append and the reply to send.
 #[derive(Clone, Debug)]
 pub struct Decision {
-    /// Records to append, in order.
+    /// The records to append to the metadata log, in order.
     pub records: Vec<VersionedRecord>,
     /// The reply to send after the commit. Ignored while `unfinished` is set.
     pub reply: Reply,
-    /// True: all records go into one batch. False: the list may be split into several batches.
+    /// Whether all records must go into one batch. Otherwise they may be split into several.
     pub atomic: bool,
     /// A new kraft.version, which the quorum stores outside of these records.
     pub kraft_version: Option<KraftUpgrade>,
-    /// The remaining steps of the request; the records are those of the first one.
+    /// The remaining work if the request needs more steps. `records` then covers only this step.
     pub unfinished: Option<works::Work>,
 }
 
@@ -120,9 +244,9 @@ pub struct Decision {
 /// it refuses, the reply is [`features::refused`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KraftUpgrade {
-    /// The requested level.
+    /// The requested kraft.version.
     pub level: u16,
-    /// Only check whether the upgrade is possible.
+    /// Whether the request only asks to check that the upgrade is possible.
     pub validate_only: bool,
 }
 
@@ -137,49 +261,49 @@ impl Decision {
         }
     }
 
-    /// All records are written, or none.
+    /// A decision whose records go into one batch, so that all of them are written or none.
     #[must_use]
     pub const fn atomic(records: Vec<VersionedRecord>, reply: Reply) -> Self {
         Self::new(records, reply, true)
     }
 
-    /// Some of the records may be written without the others.
+    /// A decision whose records may be split into batches, so a failover can lose the later ones.
     #[must_use]
     pub const fn loose(records: Vec<VersionedRecord>, reply: Reply) -> Self {
         Self::new(records, reply, false)
     }
 
-    /// A reply without records.
+    /// A decision that only replies, and writes no records.
     #[must_use]
     pub const fn only(reply: Reply) -> Self {
         Self::new(Vec::new(), reply, true)
     }
 
-    /// The records of one step of a request, and the remaining work.
+    /// A decision with the records of one step of a request, and the work that remains after it.
     #[must_use]
     fn unfinished(
         records: Vec<VersionedRecord>,
         reply: Reply,
-        left: impl Into<works::Work>,
+        remaining: impl Into<works::Work>,
     ) -> Self {
         Self {
-            unfinished: Some(left.into()),
+            unfinished: Some(remaining.into()),
             ..Self::loose(records, reply)
         }
     }
 }
 
-/// Limit of items in one request, and of records in one atomic decision.
+/// The maximum number of items in one request, and of records in one atomic decision.
 pub const RECORDS_PER_OPERATION_MAX: usize = 10_000;
 
 // The records of a step fit into one batch, so each rescue record stays beside its election.
 const _: () = assert!(2 * settings::SLICE <= RECORDS_PER_OPERATION_MAX);
 
-/// Limit of items in a request that processes each item, even if it needs no record. So many take
-/// some tens of milliseconds.
+/// The maximum number of items in a request whose items may need no record, but still take time.
+/// This many items take some tens of milliseconds.
 pub const ITEMS_MAX: usize = 10 * RECORDS_PER_OPERATION_MAX;
 
-/// Rejects a request with more items than an operation may have records.
+/// Rejects a request with more than [`RECORDS_PER_OPERATION_MAX`] items.
 fn bounded_items(count: usize) -> Result<(), ApiError> {
     check_limit(count, RECORDS_PER_OPERATION_MAX)
 }
@@ -195,10 +319,10 @@ fn bounded(records: &[VersionedRecord]) -> Result<(), ApiError> {
 }
 
 fn check_limit(count: usize, max: usize) -> Result<(), ApiError> {
-    match count > max {
-        true => Err(too_large()),
-        false => Ok(()),
+    if count > max {
+        return Err(too_large());
     }
+    Ok(())
 }
 
 fn too_large() -> ApiError {
@@ -216,11 +340,12 @@ fn error_fields(error: Option<ApiError>) -> (i16, Option<StrBytes>) {
     (error.code.code(), error.message.map(StrBytes::from_string))
 }
 
-/// The items in request order by key; `None` for a key that occurs more than once.
+/// Indexes the items of a request by key, in request order. A key that occurs more than once maps
+/// to `None`.
 fn unique_items<K: Eq + Hash, T>(items: impl Iterator<Item = (K, T)>) -> IndexMap<K, Option<T>> {
     let mut unique = IndexMap::new();
     for (key, item) in items {
-        let entry = unique.entry(key).and_modify(|known| *known = None);
+        let entry = unique.entry(key).and_modify(|duplicate| *duplicate = None);
         entry.or_insert(Some(item));
     }
     unique

@@ -9,30 +9,36 @@ use crate::controller::safeguards::DecisionDraft;
 use crate::records::{NoOpRecord, Record, VersionedRecord};
 use crate::types::Instant;
 
-/// The earliest deadline of the soft state.
+/// The earliest time at which the active controller has periodic work or an unfinished request to
+/// continue.
 #[must_use]
 pub fn next_due(soft: &SoftState) -> Instant {
     if soft.handovers.pending() || soft.works.pending() {
         return Instant(0);
     }
-    let elections = soft.preferred.due().min(soft.unclean.due());
-    let others = elections.min(soft.tokens.due).min(soft.safeguards.due());
-    soft.noop_due.min(soft.fencing_due).min(others)
+
+    let elections_due = soft.preferred.due().min(soft.unclean.due());
+    let others_due = elections_due
+        .min(soft.tokens.due)
+        .min(soft.safeguards.due());
+    soft.noop_due.min(soft.fencing_due).min(others_due)
 }
 
-/// Runs one task that is due, sets its next deadline and returns its records. Called again while
-/// something is due, with other events in between. Unfinished requests are handled by
-/// [`super::works::step`].
+/// Runs one task that is due, sets its next deadline and returns its records. The node calls it
+/// again while something is due, and handles other events in between. Unfinished requests are
+/// handled by [`super::works::step`].
 pub fn run(view: &View<'_>, soft: &mut SoftState) -> Vec<VersionedRecord> {
     let mut records = soft.safeguards.draft(view);
     run_task(view, soft, &mut records);
     soft.safeguards.finish(view, records)
 }
 
+/// Runs the first task that is due. The order of the checks is the priority of the tasks.
 fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut DecisionDraft<'_>) {
     let now = view.now.instant;
     soft.safeguards
         .run_timers(view, soft.noop_due.min(soft.fencing_due));
+
     if soft.fencing_due <= now {
         let tolerance_ms = (view.settings.session_timeout_ms / 8).max(1);
         if now.since(soft.fencing_due) > tolerance_ms {
@@ -41,10 +47,11 @@ fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut DecisionDraft<'
             tracing::warn!("Controller stalled; fencing postponed by {tolerance_ms} ms");
             soft.fencing_due = now.plus_ms(tolerance_ms);
         } else {
-            fence_silent(view, soft);
+            fence_expired_sessions(view, soft);
         }
         return;
     }
+
     if soft.tokens.due <= now {
         return records.extend(tokens::remove_expired(view, soft));
     }
@@ -54,6 +61,7 @@ fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut DecisionDraft<'
             return records.push(Record::NoOp(NoOpRecord::default()).at(0));
         }
     }
+
     let has_handover = soft.handovers.pending();
     let outcome = soft
         .safeguards
@@ -64,11 +72,13 @@ fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut DecisionDraft<'
     if outcome.has_used_step {
         return;
     }
+
     for round in [&mut soft.preferred, &mut soft.unclean] {
         if round.due() <= now {
             return round.step(view, &mut soft.safeguards, records);
         }
     }
+
     if has_handover {
         handover::step(view, &mut soft.handovers, &mut soft.brokers, records);
     } else if soft
@@ -84,14 +94,15 @@ fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut DecisionDraft<'
 /// broker that should have been fenced gets another session and is fenced after it; the next
 /// heartbeat of a broker in controlled shutdown continues the shutdown.
 pub fn left_undone(view: &View<'_>, soft: &mut SoftState) {
-    let (now, next) = (view.now.instant, view.next_offset);
-    soft.brokers.retry_unwritten(view.image, now, next);
+    soft.brokers
+        .retry_unwritten(view.image, view.now.instant, view.next_offset);
 }
 
 /// Starts to fence all brokers whose session has expired.
-fn fence_silent(view: &View<'_>, soft: &mut SoftState) {
+fn fence_expired_sessions(view: &View<'_>, soft: &mut SoftState) {
     let now = view.now.instant;
     let session_ms = view.settings.session_timeout_ms;
+
     while let Some((id, epoch)) = soft.brokers.take_expired(now, session_ms) {
         match view.image.broker(id) {
             None => soft.brokers.remove(id),
@@ -101,10 +112,11 @@ fn fence_silent(view: &View<'_>, soft: &mut SoftState) {
                 );
                 soft.handovers.fence_later(broker);
             }
-            // An older incarnation, or already fenced.
+            // The session belongs to an older incarnation, or the broker is already fenced.
             Some(_) => {}
         }
     }
+
     soft.fencing_due = soft.brokers.next_expiry(now, session_ms);
 }
 

@@ -10,7 +10,7 @@ use crate::records::rpc::{
 
 macro_rules! requests {
     ($($variant:ident: $request:ty => $response:ty;)*) => {
-        /// A request for the active controller, decoded.
+        /// A decoded request for the active controller.
         #[derive(Clone, Debug)]
         pub enum Request {
             $(#[doc = stringify!($variant)] $variant($request),)*
@@ -69,8 +69,9 @@ requests! {
 }
 
 impl Request {
-    /// False for the requests that nodes send to keep the cluster running. Only their rules may use
-    /// the offsets of their records, which an audit record would shift.
+    /// Whether the request is an administrative one, unlike those that nodes send to keep the
+    /// cluster running. Only the handlers of the latter may use the offsets of their records,
+    /// because an audit record shifts the records of an administrative request.
     #[must_use]
     pub const fn is_administrative(&self) -> bool {
         !matches!(
@@ -89,20 +90,20 @@ impl Reply {
     /// How long the client must wait before its next request, in milliseconds (KIP-219, KIP-599).
     #[must_use]
     pub fn throttle_time_ms(&self) -> u32 {
-        let ms = match self {
+        let throttle_ms = match self {
             Self::CreatePartitions(reply) => reply.throttle_time_ms,
             Self::CreateTopics(reply) => reply.throttle_time_ms,
             Self::DeleteTopics(reply) => reply.throttle_time_ms,
             _ => 0,
         };
-        u32::try_from(ms).unwrap_or(0)
+        u32::try_from(throttle_ms).unwrap_or(0)
     }
 }
 
-/// The request and the result of resolving its hosts.
+/// An AlterClientQuotas request, with the result of resolving its host names.
 #[derive(Clone, Debug)]
 pub struct AlterClientQuotas {
-    /// The request.
+    /// The request as the client sent it.
     pub body: AlterClientQuotasRequest,
     /// The names of `ip` entities that could not be resolved to an address.
     pub unknown_hosts: BTreeSet<String>,

@@ -8,8 +8,8 @@ use kafka_protocol::protocol::StrBytes;
 use super::too_large;
 use crate::types::ApiError;
 
-/// Approximate limit of one response: all keys of some 3,000 topics, or some 200,000 access control
-/// entries.
+/// The approximate size limit of one response. It is enough for all configs of some 3,000 topics,
+/// or for some 200,000 ACLs.
 pub(super) const BYTES_MAX: usize = 64 << 20;
 
 /// The size of a response so far, in bytes.
@@ -23,20 +23,20 @@ impl ResponseSize {
     /// `POLICY_VIOLATION` above [`BYTES_MAX`].
     pub(super) fn add(&mut self, bytes: usize) -> Result<(), ApiError> {
         self.0 = self.0.saturating_add(bytes);
-        match self.0 > BYTES_MAX {
-            true => Err(too_large()),
-            false => Ok(()),
+        if self.0 > BYTES_MAX {
+            return Err(too_large());
         }
+        Ok(())
     }
 }
 
 /// The approximate size of an item with these texts, in memory and in the response.
 pub(super) fn bytes<'a>(texts: impl IntoIterator<Item = &'a str>) -> usize {
-    let texts = texts.into_iter().map(str::len).sum::<usize>();
-    128 + 2 * texts
+    let text_bytes = texts.into_iter().map(str::len).sum::<usize>();
+    128 + 2 * text_bytes
 }
 
-/// The approximate size of an item with a name and perhaps a value.
+/// The approximate size of a response item with a name and an optional value.
 pub(super) fn bytes_of(name: &StrBytes, value: Option<&StrBytes>) -> usize {
     bytes([name.as_str(), value.map_or("", |value| value.as_str())])
 }

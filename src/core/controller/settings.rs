@@ -1,4 +1,4 @@
-//! The part of the configuration that the rules read.
+//! The static configs that the controller's request handlers and periodic tasks read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -8,143 +8,155 @@ use crate::keys::{self as keys, Value};
 use crate::types::features::supported_features;
 use crate::types::{Instant, NodeId};
 
-/// Settings that do not change while the process runs.
+/// The controller's configs that do not change while the process runs.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// This controller.
+    /// The `node.id` of this controller.
     pub node_id: NodeId,
     /// The cluster's id as in `meta.properties`.
     pub cluster_id: String,
-    /// `broker.session.timeout.ms`.
+    /// How long a broker may miss heartbeats before it is fenced (`broker.session.timeout.ms`).
     pub session_timeout_ms: u64,
-    /// `broker.heartbeat.interval.ms`.
+    /// The interval between two heartbeats of a broker (`broker.heartbeat.interval.ms`).
     pub heartbeat_interval_ms: u64,
-    /// `num.partitions`.
+    /// The default partition count of a new topic (`num.partitions`).
     pub num_partitions: i32,
-    /// `default.replication.factor`.
+    /// The default replication factor of a new topic (`default.replication.factor`).
     pub default_replication_factor: i16,
-    /// `delete.topic.enable`.
+    /// Whether topics may be deleted (`delete.topic.enable`).
     pub delete_topic_enable: bool,
-    /// `metadata.max.idle.interval.ms`; 0 writes no NoOpRecord.
+    /// The interval between two NoOpRecords (`metadata.max.idle.interval.ms`). 0 disables them.
     pub idle_interval_ms: u64,
-    /// `controller.quorum.append.linger.ms`; 0 unless the file sets it.
+    /// How long a batch waits for more records (`controller.quorum.append.linger.ms`). It is 0
+    /// unless the static config sets it.
     pub linger_ms: u64,
-    /// The keys that the configuration file and the command line set, as written there. Topic
-    /// configurations fall back to them (`log.retention.hours`, `min.insync.replicas`, ...), and
+    /// The configs that `server.properties` and the command line set, as written there. Topic
+    /// configs fall back to them (`log.retention.hours`, `min.insync.replicas`, ...), and
     /// DescribeConfigs shows them. Defaults are not included.
     pub static_configs: BTreeMap<String, String>,
-    /// Features that this release supports: name -> (min, max), both inclusive.
+    /// The lowest and highest level, both inclusive, of each feature that this release supports.
     pub supported_features: BTreeMap<String, (i16, i16)>,
-    /// `unstable.api.versions.enable`. As in Java, it alone decides whether ApiVersions lists
-    /// feature levels that are not released.
+    /// The value of `unstable.api.versions.enable`. As in the Java controller, it alone decides
+    /// whether ApiVersions lists feature levels that are not released.
     pub unstable_apis: bool,
     /// The voters of a static quorum (`controller.quorum.voters`); empty for a dynamic one.
     pub static_voters: BTreeSet<NodeId>,
-    /// `leader.imbalance.check.interval.seconds` in ms; `None` when `auto.leader.rebalance.enable`
-    /// is false.
+    /// The interval of periodic preferred elections (`leader.imbalance.check.interval.seconds`), or
+    /// `None` if `auto.leader.rebalance.enable` is false.
     pub rebalance_interval_ms: Option<u64>,
-    /// With `leader.imbalance.election.algorithm=wait-for-sync`: its percentage and its longest
-    /// wait.
+    /// The threshold in percent and the longest wait in milliseconds, if
+    /// `leader.imbalance.election.algorithm` is `wait-for-sync`.
     pub wait_for_sync: Option<(u64, u64)>,
-    /// `leader.imbalance.election.max.per.run`.
+    /// The most leader changes in one round of periodic preferred elections
+    /// (`leader.imbalance.election.max.per.run`).
     pub elections_per_run: Option<usize>,
-    /// `unclean.leader.election.interval.ms`, at least 1.
+    /// The interval of periodic unclean elections (`unclean.leader.election.interval.ms`), at least
+    /// 1.
     pub unclean_election_interval_ms: u64,
-    /// `controller.quota.window.num`, at least 1.
+    /// The number of windows of the mutation quota (`controller.quota.window.num`), at least 1.
     pub quota_windows: u32,
-    /// `controller.quota.window.size.seconds`, at least 1.
+    /// The length of a mutation quota window (`controller.quota.window.size.seconds`), at least 1.
     pub quota_window_seconds: u32,
-    /// False with Strimzi's `client.quota.callback.class`, which ignores the stored quotas.
+    /// Whether the controller mutation quota applies. It does not with Strimzi's
+    /// `client.quota.callback.class`, which ignores the stored quotas.
     pub has_mutation_quota: bool,
-    /// `delegation.token.*`.
+    /// The configs of delegation tokens (`delegation.token.*`).
     pub tokens: TokenSettings,
-    /// The rules of `authorizer.class.name`; `None` without an authorizer.
+    /// The configs of the authorizer, or `None` if `authorizer.class.name` names none.
     pub authorizer: Option<AuthorizerRules>,
-    /// `kraftd.create.topic.policy.*` and `kraftd.alter.config.policy.*`.
+    /// The policies for new topics (`kraftd.create.topic.policy.*`) and for config changes
+    /// (`kraftd.alter.config.policy.*`).
     pub policies: policies::Policies,
-    /// `kraftd.audit.records`.
+    /// Whether the metadata log records who sent each admin request (`kraftd.audit.records`).
     pub has_audit_records: bool,
-    /// `kraftd.broker.propagation.wait.ms`; with 0, no response waits for the brokers.
+    /// How long the response to a forwarded admin write may wait for the brokers to get the write
+    /// (`kraftd.broker.propagation.wait.ms`). With 0, no response waits.
     pub propagation_wait_ms: u64,
-    /// The wait of a doubtful election, unless `kraftd.election.compare.ms` has a dynamic value.
+    /// How long an election after an unclean shutdown waits for the comparison of the replicas'
+    /// logs, unless `kraftd.election.compare.ms` has a dynamic value.
     pub compare_ms: u64,
-    /// Limit of partition changes in one step. No key sets it; the simulation lowers it, so that a
-    /// small cluster needs several steps, too.
+    /// The maximum number of partition changes in one step. No config sets it; the simulation
+    /// lowers it, so that a small cluster needs several steps, too.
     pub slice: usize,
 }
 
-const LINGER: &str = "controller.quorum.append.linger.ms";
-const PER_RUN: &str = "leader.imbalance.election.max.per.run";
+const LINGER_CONFIG: &str = "controller.quorum.append.linger.ms";
+const ELECTIONS_PER_RUN_CONFIG: &str = "leader.imbalance.election.max.per.run";
 
-/// See [`Settings::compare_ms`].
+/// The default of [`Settings::compare_ms`].
 pub(super) const DEFAULT_COMPARE_MS: u64 = 5_000;
 
-/// See [`Settings::slice`]: a few milliseconds.
+/// The default of [`Settings::slice`]. A step with this many changes takes a few milliseconds.
 pub(super) const SLICE: usize = 2_000;
 
 impl Settings {
-    /// Reads a valid configuration. The caller adds the cluster id and what `config` parses: node
-    /// id, voters, authorizer and policies.
+    /// Reads the settings from static configs that have passed validation. The caller adds the
+    /// cluster id and what the `config` module parses: node id, voters, authorizer and policies.
     #[must_use]
     pub fn read(static_configs: BTreeMap<String, String>) -> Self {
-        let file = File(&static_configs);
-        let features = supported_features(file.is_true("unstable.feature.versions.enable"));
+        let properties = Properties(&static_configs);
+
+        let features = supported_features(properties.is_true("unstable.feature.versions.enable"));
         let features = features
             .into_iter()
             .map(|(name, min, max)| (name.to_owned(), (min, max)));
-        let rebalance_seconds: u64 = file.number("leader.imbalance.check.interval.seconds");
-        let algorithm = file.value("leader.imbalance.election.algorithm");
-        let waits = algorithm.is_some_and(|it| it.to_string() == "wait-for-sync");
-        let secret = file.value("delegation.token.secret.key");
+        let rebalance_seconds: u64 = properties.number("leader.imbalance.check.interval.seconds");
+        let algorithm = properties.value("leader.imbalance.election.algorithm");
+        let waits_for_sync = algorithm.is_some_and(|name| name.to_string() == "wait-for-sync");
+        let secret = properties.value("delegation.token.secret.key");
+
         Self {
             node_id: NodeId(1),
             cluster_id: String::new(),
-            session_timeout_ms: file.number("broker.session.timeout.ms"),
-            heartbeat_interval_ms: file.number("broker.heartbeat.interval.ms"),
-            num_partitions: file.number("num.partitions"),
-            default_replication_factor: file.number("default.replication.factor"),
-            delete_topic_enable: file.is_true("delete.topic.enable"),
-            idle_interval_ms: file.number("metadata.max.idle.interval.ms"),
+            session_timeout_ms: properties.number("broker.session.timeout.ms"),
+            heartbeat_interval_ms: properties.number("broker.heartbeat.interval.ms"),
+            num_partitions: properties.number("num.partitions"),
+            default_replication_factor: properties.number("default.replication.factor"),
+            delete_topic_enable: properties.is_true("delete.topic.enable"),
+            idle_interval_ms: properties.number("metadata.max.idle.interval.ms"),
             linger_ms: static_configs
-                .get(LINGER)
-                .map_or(0, |_| file.number(LINGER)),
+                .get(LINGER_CONFIG)
+                .map_or(0, |_| properties.number(LINGER_CONFIG)),
             supported_features: features.collect(),
-            unstable_apis: file.is_true("unstable.api.versions.enable"),
+            unstable_apis: properties.is_true("unstable.api.versions.enable"),
             static_voters: BTreeSet::new(),
-            rebalance_interval_ms: file
+            rebalance_interval_ms: properties
                 .is_true("auto.leader.rebalance.enable")
                 .then(|| rebalance_seconds.saturating_mul(1000)),
-            wait_for_sync: waits.then(|| {
-                let key = |end| format!("leader.imbalance.election.wait.for.sync.{end}");
+            wait_for_sync: waits_for_sync.then(|| {
+                let key = |suffix| format!("leader.imbalance.election.wait.for.sync.{suffix}");
                 (
-                    file.number(&key("threshold.percent")),
-                    file.number(&key("max.wait.ms")),
+                    properties.number(&key("threshold.percent")),
+                    properties.number(&key("max.wait.ms")),
                 )
             }),
-            elections_per_run: file.value(PER_RUN).map(|_| file.number(PER_RUN)),
-            unclean_election_interval_ms: file.number("unclean.leader.election.interval.ms"),
-            quota_windows: file.number("controller.quota.window.num"),
-            quota_window_seconds: file.number("controller.quota.window.size.seconds"),
-            has_mutation_quota: file.value(keys::STRIMZI_QUOTAS.0).is_none(),
+            elections_per_run: properties
+                .value(ELECTIONS_PER_RUN_CONFIG)
+                .map(|_| properties.number(ELECTIONS_PER_RUN_CONFIG)),
+            unclean_election_interval_ms: properties.number("unclean.leader.election.interval.ms"),
+            quota_windows: properties.number("controller.quota.window.num"),
+            quota_window_seconds: properties.number("controller.quota.window.size.seconds"),
+            has_mutation_quota: properties.value(keys::STRIMZI_QUOTAS.0).is_none(),
             tokens: TokenSettings {
-                secret: secret.and_then(|it| TokenSecret::new(&it.to_string())),
-                max_lifetime_ms: file.number("delegation.token.max.lifetime.ms"),
-                expiry_time_ms: file.number("delegation.token.expiry.time.ms"),
-                check_interval_ms: file.number("delegation.token.expiry.check.interval.ms"),
+                secret: secret.and_then(|secret| TokenSecret::new(&secret.to_string())),
+                max_lifetime_ms: properties.number("delegation.token.max.lifetime.ms"),
+                expiry_time_ms: properties.number("delegation.token.expiry.time.ms"),
+                check_interval_ms: properties.number("delegation.token.expiry.check.interval.ms"),
             },
             authorizer: None,
             policies: policies::Policies::default(),
-            has_audit_records: file.is_true("kraftd.audit.records"),
-            propagation_wait_ms: file.number("kraftd.broker.propagation.wait.ms"),
-            compare_ms: file
+            has_audit_records: properties.is_true("kraftd.audit.records"),
+            propagation_wait_ms: properties.number("kraftd.broker.propagation.wait.ms"),
+            compare_ms: properties
                 .value(keys::COMPARE_MS)
-                .map_or(DEFAULT_COMPARE_MS, |_| file.number(keys::COMPARE_MS)),
+                .map_or(DEFAULT_COMPARE_MS, |_| properties.number(keys::COMPARE_MS)),
             slice: SLICE,
             static_configs,
         }
     }
 
-    /// `min.insync.replicas` of this node's file, which stands for that of the brokers' files.
+    /// This controller's static `min.insync.replicas`, which is assumed to equal that of the
+    /// brokers.
     #[must_use]
     pub fn min_isr(&self) -> Option<usize> {
         self.static_configs
@@ -156,7 +168,7 @@ impl Settings {
 }
 
 impl Default for Settings {
-    /// Node 1 of a cluster without an id, with Kafka's defaults and no features.
+    /// The settings of node 1 in a cluster without an id, with Kafka's defaults and no features.
     fn default() -> Self {
         Self {
             supported_features: BTreeMap::new(),
@@ -165,10 +177,10 @@ impl Default for Settings {
     }
 }
 
-/// The keys that a configuration sets, over the defaults of the table.
-struct File<'a>(&'a BTreeMap<String, String>);
+/// Typed access to the static configs. A config that is not set has its default from `keys`.
+struct Properties<'a>(&'a BTreeMap<String, String>);
 
-impl File<'_> {
+impl Properties<'_> {
     fn value(&self, name: &str) -> Option<Value> {
         let key = keys::find(name).expect("callers name keys of the table");
         key.value_or_default(self.0.get(name).map(String::as_str))
@@ -178,7 +190,8 @@ impl File<'_> {
         self.value(name) == Some(Value::Boolean(true))
     }
 
-    /// A number outside of `T` becomes 0: Java accepts a negative heartbeat interval.
+    /// The value of a numeric config, or 0 if it does not fit into `T`. That can happen because
+    /// Kafka accepts a negative heartbeat interval.
     fn number<T: TryFrom<i64> + Default>(&self, name: &str) -> T {
         match self.value(name) {
             Some(Value::Number(number)) => T::try_from(number).unwrap_or_default(),
@@ -190,26 +203,29 @@ impl File<'_> {
 /// The configuration of the authorizer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AuthorizerRules {
-    /// `super.users`, each as `Type:name`.
+    /// The principals in `super.users`, each as `Type:name`.
     pub super_users: BTreeSet<String>,
-    /// `allow.everyone.if.no.acl.found`.
+    /// Whether a resource without ACLs is open to everyone (`allow.everyone.if.no.acl.found`).
     pub allow_everyone_if_no_acl_found: bool,
 }
 
-/// The keys `delegation.token.*`.
+/// The configs of delegation tokens (`delegation.token.*`).
 #[derive(Clone, Debug)]
 pub struct TokenSettings {
-    /// `delegation.token.secret.key`; without it, tokens are disabled.
+    /// The key for the tokens' HMACs (`delegation.token.secret.key`). Without it, tokens are
+    /// disabled.
     pub secret: Option<TokenSecret>,
-    /// `delegation.token.max.lifetime.ms`, at least 1.
+    /// The time after which a token cannot be renewed (`delegation.token.max.lifetime.ms`), at
+    /// least 1.
     pub max_lifetime_ms: i64,
-    /// `delegation.token.expiry.time.ms`, at least 1.
+    /// How long a token is valid without a renewal (`delegation.token.expiry.time.ms`), at least 1.
     pub expiry_time_ms: i64,
-    /// `delegation.token.expiry.check.interval.ms`, at least 1.
+    /// The interval between two removals of expired tokens
+    /// (`delegation.token.expiry.check.interval.ms`), at least 1.
     pub check_interval_ms: u64,
 }
 
-/// The secret key of the HMACs. Debug output hides it.
+/// The secret key for the HMACs of delegation tokens. Debug output hides it.
 #[derive(Clone)]
 pub struct TokenSecret(pub(super) String);
 
@@ -247,7 +263,7 @@ mod tests {
         assert_eq!(default.rebalance_interval_ms, Some(300_000));
         assert!(default.tokens.secret.is_none());
         let file = [
-            (LINGER, "25"),
+            (LINGER_CONFIG, "25"),
             ("metadata.max.idle.interval.ms", "0 "),
             ("auto.leader.rebalance.enable", "FALSE"),
             ("broker.heartbeat.interval.ms", "-1"),

@@ -17,66 +17,70 @@ use crate::types::{BrokerEpoch, Instant, NodeId, Ticket, Uuid};
 #[derive(Clone, Debug)]
 pub struct Work(pub(super) Kind);
 
+/// The saved state of an unfinished request, by the kind of work that remains.
 #[derive(Clone, Debug)]
 pub(super) enum Kind {
     AlterIsrs(Box<AlteringIsrs>),
     Elect(Electing),
+    /// An ElectLeaders request whose remaining elections wait for log comparisons.
     Compare(Results),
     Register(Box<Registering>),
     Unregister(Unregistering),
 }
 
 impl From<AlteringIsrs> for Work {
-    fn from(left: AlteringIsrs) -> Self {
-        Self(Kind::AlterIsrs(Box::new(left)))
+    fn from(remaining: AlteringIsrs) -> Self {
+        Self(Kind::AlterIsrs(Box::new(remaining)))
     }
 }
 
 impl From<Electing> for Work {
-    fn from(left: Electing) -> Self {
-        Self(Kind::Elect(left))
+    fn from(remaining: Electing) -> Self {
+        Self(Kind::Elect(remaining))
     }
 }
 
 impl From<Results> for Work {
-    fn from(left: Results) -> Self {
-        Self(Kind::Compare(left))
+    fn from(remaining: Results) -> Self {
+        Self(Kind::Compare(remaining))
     }
 }
 
 impl From<Registering> for Work {
-    fn from(left: Registering) -> Self {
-        Self(Kind::Register(Box::new(left)))
+    fn from(remaining: Registering) -> Self {
+        Self(Kind::Register(Box::new(remaining)))
     }
 }
 
 impl From<Unregistering> for Work {
-    fn from(left: Unregistering) -> Self {
-        Self(Kind::Unregister(left))
+    fn from(remaining: Unregistering) -> Self {
+        Self(Kind::Unregister(remaining))
     }
 }
 
-/// Unfinished requests, in order of their turns.
+/// The unfinished requests, in the order in which they get their next step.
 #[derive(Clone, Debug, Default)]
 pub struct WorkQueue {
     pub(super) queue: VecDeque<(Ticket, Work)>,
-    /// Elections that wait for a comparison, and need no turn meanwhile.
+    /// The ElectLeaders requests that wait for a log comparison, and need no step meanwhile.
     pub(super) parked: Vec<(Ticket, Work)>,
-    /// The last turn went to a request and not to periodic work.
-    had_turn: bool,
+    /// Whether the last turn went to an unfinished request and not to periodic work.
+    request_had_last_turn: bool,
 }
 
 impl WorkQueue {
-    /// Limit of unfinished requests, without AlterPartition.
+    /// The maximum number of unfinished requests, not counting AlterPartition.
     pub const COUNT_MAX: usize = 64;
-    /// Limit of unfinished AlterPartition requests, of which each broker has one open. It is
-    /// separate, so that they never keep a broker from registering.
+    /// The maximum number of unfinished AlterPartition requests; each broker has one in flight. The
+    /// limit is separate, so that they never keep a broker from registering.
     pub const ISR_REQUESTS_MAX: usize = 1_000;
-    /// Limit of elections among them: each collects a response about all partitions.
-    const ELECTIONS_MAX: usize = 2;
-    /// Limit of unclean elections that wait for a comparison. A broker with a short
-    /// `controller.socket.timeout.ms` forwards one request several times meanwhile.
-    const WAITING_MAX: usize = 16;
+    /// The maximum number of unfinished ElectLeaders requests for all partitions. Each of them
+    /// builds a response about the whole cluster.
+    const FULL_ELECTIONS_MAX: usize = 2;
+    /// The maximum number of ElectLeaders requests whose unclean elections wait for a log
+    /// comparison. A broker with a short `controller.socket.timeout.ms` forwards one request
+    /// several times meanwhile.
+    const WAITING_ELECTIONS_MAX: usize = 16;
 
     pub(super) fn pending(&self) -> bool {
         !self.queue.is_empty()
@@ -102,42 +106,48 @@ impl WorkQueue {
         requests.map(|(ticket, altering)| (ticket, altering.decided))
     }
 
+    /// The partial responses of all unfinished ElectLeaders requests.
     fn elections(&self) -> impl Iterator<Item = &Results> {
         self.queue
             .iter()
             .chain(&self.parked)
-            .filter_map(|(_, it)| match &it.0 {
-                Kind::Elect(it) => Some(&it.results),
-                Kind::Compare(it) => Some(it),
+            .filter_map(|(_, work)| match &work.0 {
+                Kind::Elect(electing) => Some(&electing.results),
+                Kind::Compare(results) => Some(results),
                 _ => None,
             })
     }
 
+    /// Whether an ElectLeaders request has an election that waits for a log comparison.
     pub(super) fn has_elections(&self) -> bool {
-        self.elections().any(|it| !it.waiting.is_empty())
+        self.elections().any(|results| !results.waiting.is_empty())
     }
 
-    /// Gives the parked elections another turn.
+    /// Moves the parked ElectLeaders requests back into the queue, so that they get another step.
     pub(super) fn wake(&mut self) {
         self.queue.extend(self.parked.drain(..));
     }
 
-    /// False if the request may need several steps and there are too many such requests already.
-    /// Must be checked before its first step, which may write records.
+    /// Whether the queue has room for `request`, in case it needs several steps. The caller must
+    /// check this before the first step, which may write records.
     #[must_use]
     pub fn has_slot(&self, request: &Request) -> bool {
-        let isr_requests = self.isr_requests().count();
-        let has_slot = self.queue.len() - isr_requests < Self::COUNT_MAX;
+        let isr_request_count = self.isr_requests().count();
+        let has_slot = self.queue.len() - isr_request_count < Self::COUNT_MAX;
+
         match request {
-            Request::AlterPartition(_) => isr_requests < Self::ISR_REQUESTS_MAX,
+            Request::AlterPartition(_) => isr_request_count < Self::ISR_REQUESTS_MAX,
             Request::BrokerRegistration(_) | Request::UnregisterBroker(_) => has_slot,
             Request::ElectLeaders(body) => {
                 let scans = self
                     .queue
                     .iter()
-                    .filter(|it| matches!(it.1.0, Kind::Elect(_)));
-                let may_scan = has_slot && scans.count() < Self::ELECTIONS_MAX;
-                let may_wait = self.elections().count() < Self::WAITING_MAX;
+                    .filter(|(_, work)| matches!(work.0, Kind::Elect(_)));
+                let may_scan = has_slot && scans.count() < Self::FULL_ELECTIONS_MAX;
+                let may_wait = self.elections().count() < Self::WAITING_ELECTIONS_MAX;
+
+                // A request without a list of partitions scans all of them. Only an unclean
+                // election (type 1) makes its request wait for a log comparison.
                 (body.topic_partitions.is_some() || may_scan)
                     && (body.election_type != 1 || may_wait)
             }
@@ -150,11 +160,12 @@ impl WorkQueue {
         self.queue.push_back((ticket, work));
     }
 
-    /// True if a request gets the next turn: every second one, while there are any.
+    /// Returns whether an unfinished request gets the next turn. While there are any, they
+    /// alternate with periodic work.
     #[must_use]
     pub fn take_turn(&mut self) -> bool {
-        self.had_turn = self.pending() && !self.had_turn;
-        self.had_turn
+        self.request_had_last_turn = self.pending() && !self.request_had_last_turn;
+        self.request_had_last_turn
     }
 
     /// Removes a request whose records could not be written.
@@ -162,7 +173,7 @@ impl WorkQueue {
         self.queue.retain(|(other, _)| *other != ticket);
     }
 
-    /// Removes and returns all requests.
+    /// Removes all unfinished requests, and returns their tickets.
     pub fn drain(&mut self) -> impl Iterator<Item = Ticket> {
         self.wake();
         self.queue.drain(..).map(|(ticket, _)| ticket)
@@ -175,55 +186,58 @@ pub(in crate::controller) struct AlteringIsrs {
     pub(super) sender: NodeId,
     pub(super) epoch: BrokerEpoch,
     pub(super) version: i16,
-    /// One for each topic that has begun.
+    /// The response so far, with one entry for each topic that has been started.
     pub(super) results: Vec<alter_partition_response::TopicData>,
-    /// What is left of the last of these topics.
+    /// The undecided partitions of the last topic in `results`.
     pub(super) partitions: vec::IntoIter<alter_partition_request::PartitionData>,
-    /// The topics after it.
+    /// The topics of the request that have not been started.
     pub(super) topics: vec::IntoIter<alter_partition_request::TopicData>,
     /// The number of partitions in `results`.
     pub(super) decided: usize,
 }
 
-/// An election of all partitions that need one.
+/// An unfinished ElectLeaders request that names no partitions, and so applies to all of them.
 #[derive(Clone, Debug)]
 pub(in crate::controller) struct Electing {
     pub(super) kind: ElectionType,
-    /// The number of changes found so far, while it is not known whether there are too many for one
-    /// operation. Nothing is written until then.
+    /// The number of leader changes found so far, during a first pass that checks whether there are
+    /// too many for one operation. That pass writes nothing. `None` after it, or if it is not
+    /// needed.
     pub(super) count: Option<usize>,
     pub(super) position: ScanPosition,
     pub(super) results: Results,
-    /// The topic of the last result.
+    /// The id of the last topic in `results`.
     pub(super) last_topic: Option<Uuid>,
 }
 
-/// The response to ElectLeaders, while it is not complete.
+/// The partial response to an unfinished ElectLeaders request.
 #[derive(Clone, Debug)]
 pub(in crate::controller) struct Results {
-    /// For all partitions, the response lists every topic as in Java, in no particular order.
+    /// The results by topic. Like the Java controller's, the response to a request for all
+    /// partitions lists every topic, in no particular order.
     pub(super) topics: Vec<ReplicaElectionResult>,
-    /// The partitions that wait for a comparison, and the latest end of that wait.
+    /// The partitions whose election waits for a log comparison.
     pub(super) waiting: Vec<PartitionKey>,
+    /// The time at which the request stops waiting for log comparisons.
     pub(super) deadline: Instant,
 }
 
-/// A registration that still has to remove the previous incarnation from in-sync sets. Each step
-/// checks the request again. If it fails in the end, the previous incarnation has left some in-sync
-/// sets early; leaders add it again if it is still alive.
+/// A BrokerRegistration request that still has to remove the previous incarnation from ISRs. Each
+/// step checks the request again. If it fails in the end, the previous incarnation has left some
+/// ISRs early; leaders add it again if it is still alive.
 #[derive(Clone, Debug)]
 pub(in crate::controller) struct Registering {
     pub(super) version: i16,
-    /// The registration when the request arrived. An incarnation that has registered since then is
-    /// newer, although it has no session before its first heartbeat.
+    /// The broker's registered epoch when the request arrived. An incarnation that has registered
+    /// since then is newer, although it has no session before its first heartbeat.
     pub(super) previous_epoch: Option<BrokerEpoch>,
     pub(super) request: BrokerRegistrationRequest,
     pub(super) position: ScanPosition,
 }
 
-/// A broker that leaves its in-sync sets, one slice per step, before its registration is removed.
-/// Leaders may add it again meanwhile, but not as fast. If the last step is never reached, a live
-/// broker was out of sync for a moment.
+/// An UnregisterBroker request whose broker leaves its ISRs, one slice per step, before its
+/// registration is removed. Leaders may add it again meanwhile, but not as fast. If the last step
+/// is never reached, a live broker was out of sync for a moment.
 #[derive(Clone, Debug)]
 pub(in crate::controller) struct Unregistering {
     pub(super) id: NodeId,
@@ -232,14 +246,15 @@ pub(in crate::controller) struct Unregistering {
     pub(super) position: ScanPosition,
 }
 
+/// The passes over the partitions that an UnregisterBroker request makes, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// Counts the changes; none is written yet.
+    /// Counts the partition changes without writing them, to check that they are not too many.
     Count(usize),
     /// Makes the deferred elections in which Kafka would elect this broker.
     EndWaits,
     /// Changes every partition of the broker once.
     Leave,
-    /// Removes the broker from in-sync sets that it has joined again.
+    /// Removes the broker from the ISRs that it has joined again.
     Rest,
 }

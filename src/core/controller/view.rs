@@ -1,4 +1,4 @@
-//! What a rule may read: the request's origin, the metadata, the settings and the time.
+//! What a request handler may read: the request's origin, the metadata, the settings and the time.
 
 use core::net::IpAddr;
 
@@ -14,44 +14,46 @@ pub struct Context {
     pub principal: Principal,
     /// The client's address; `None` for this process itself.
     pub client_address: Option<IpAddr>,
-    /// The client id.
+    /// The `client.id` in the request header.
     pub client_id: String,
-    /// The listener that received the (outer) request.
+    /// The listener that received the request, or the Envelope that carried it.
     pub listener: String,
     /// The security protocol of that listener. For a forwarded request it is the broker's
     /// connection, not the client's.
     pub protocol: SecurityProtocol,
-    /// True when a broker forwarded the request in an Envelope; the broker has then done the checks
+    /// Whether a broker forwarded the request in an Envelope. The broker has then done the checks
     /// that only brokers do.
     pub forwarded: bool,
-    /// The name of the request; empty for this process itself.
+    /// The name of the request's API; empty for a request of this process itself.
     pub request: &'static str,
 }
 
-/// The input of a rule.
+/// The read-only input of a request handler or periodic task.
 pub struct View<'a> {
-    /// The working image.
+    /// The working image: the metadata including the records that are not committed yet.
     pub image: &'a Image,
-    /// The last published (committed) image, for rules that must not see uncommitted records.
+    /// The last published (committed) image, for handlers that must not see uncommitted records.
     pub committed: &'a Image,
-    /// Settings of this node.
+    /// The static configs of this controller.
     pub settings: &'a Settings,
-    /// Both clocks.
+    /// The current time, on the monotonic clock and on the wall clock.
     pub now: Now,
     /// The offset that the first record of the decision will get.
     pub next_offset: Offset,
-    /// kraft.version as the quorum has finalized it (it is no feature record).
+    /// The kraft.version that the quorum has finalized. Unlike other features, it is not in the
+    /// image.
     pub kraft_version: i16,
     /// The newest voter set, committed or not.
     pub voters: &'a [NodeId],
 }
 
 impl View<'_> {
-    /// A copy of the working image with `records` applied, which a rule has decided on this view.
+    /// A copy of the working image with `records` applied. They must have been decided on this
+    /// view.
     pub(super) fn image_after(&self, records: &[VersionedRecord]) -> Image {
         let mut image = self.image.clone();
-        for (written, offset) in records.iter().zip(self.next_offset.0..) {
-            let replayed = image.replay(&written.record, Offset(offset));
+        for (versioned, offset) in records.iter().zip(self.next_offset.0..) {
+            let replayed = image.replay(&versioned.record, Offset(offset));
             replayed.expect("a decision applies to the image on which it was made");
         }
         image

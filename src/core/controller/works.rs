@@ -17,12 +17,12 @@ use super::{Reply, SoftState, View};
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, Ticket};
 
-/// The result of one step.
+/// The result of one step of an unfinished request.
 #[derive(Debug)]
 pub struct Step {
-    /// Records to append, in one or more batches.
+    /// The records to append, in one or more batches.
     pub records: Vec<VersionedRecord>,
-    /// The request.
+    /// The ticket of the request to which this step belongs.
     pub ticket: Ticket,
     /// The response to send after the commit; `None` while work is left.
     pub answer: Option<Result<Reply, ApiError>>,
@@ -32,39 +32,43 @@ pub struct Step {
 
 /// Runs one step of the first request and queues it again if work is left.
 ///
-/// One broker leaves its in-sync sets at a time. Each stays unfenced until its last step, so with
+/// Only one broker leaves its ISRs at a time. Each stays unfenced until its last step, so with
 /// unclean elections two of them would elect each other for ever.
 pub fn step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
-    let broker = match &soft.works.queue.front()?.1.0 {
+    let (_, next_work) = soft.works.queue.front()?;
+    let broker = match &next_work.0 {
         Kind::AlterIsrs(_) | Kind::Elect(_) | Kind::Compare(_) => None,
-        Kind::Register(left) => Some(left.broker()),
-        Kind::Unregister(left) => Some(left.broker()),
+        Kind::Register(remaining) => Some(remaining.broker()),
+        Kind::Unregister(remaining) => Some(remaining.broker()),
     };
     if broker.is_some_and(|id| soft.handovers.serve_other_than(id)) {
         return None;
     }
+
     let (ticket, work) = soft.works.queue.pop_front()?;
     let before = broker.map(|id| soft.broker_state(id));
-    // During a handover, the step checks no comparison, so it must get another turn.
+    // During a handover, the step checks no log comparison, so the request must get another turn.
     let may_park = matches!(work.0, Kind::Compare(_)) && !soft.handovers.pending();
     // An AlterPartition must end before the next one of its broker begins.
     let keeps_turn = broker.is_some() || matches!(work.0, Kind::AlterIsrs(_));
-    let decided = match work.0 {
-        Kind::AlterIsrs(left) => Ok(alter_partition::step(view, soft, *left)),
-        Kind::Compare(left) => Ok(elect_leaders::compare(view, soft, left)),
-        Kind::Elect(left) => elect_leaders::step(view, soft, left),
-        Kind::Register(left) => register_broker::step(view, soft, *left),
-        Kind::Unregister(left) => unregister::step(view, soft, left),
+
+    let decision_or_error = match work.0 {
+        Kind::AlterIsrs(remaining) => Ok(alter_partition::step(view, soft, *remaining)),
+        Kind::Compare(remaining) => Ok(elect_leaders::compare(view, soft, remaining)),
+        Kind::Elect(remaining) => elect_leaders::step(view, soft, remaining),
+        Kind::Register(remaining) => register_broker::step(view, soft, *remaining),
+        Kind::Unregister(remaining) => unregister::step(view, soft, remaining),
     };
-    let (records, answer) = match decided {
+
+    let (records, answer) = match decision_or_error {
         Ok(decision) => match decision.unfinished {
-            Some(left) => {
+            Some(remaining) => {
                 if keeps_turn {
-                    soft.works.queue.push_front((ticket, left));
+                    soft.works.queue.push_front((ticket, remaining));
                 } else if may_park && decision.records.is_empty() {
-                    soft.works.parked.push((ticket, left));
+                    soft.works.parked.push((ticket, remaining));
                 } else {
-                    soft.works.queue.push_back((ticket, left));
+                    soft.works.queue.push_back((ticket, remaining));
                 }
                 (decision.records, None)
             }
