@@ -31,7 +31,8 @@ const UNSAFE_DOWNGRADE: i8 = 3;
 /// The last version of UpdateFeatures whose response has a result for each feature.
 const LAST_VERSION_WITH_RESULTS: i16 = 1;
 
-/// Why the update of one feature is rejected. Clients get these messages, which are Java's.
+/// Why the update of one feature is rejected. Clients get these messages, which are the same as the
+/// Java controller's.
 #[derive(Debug, thiserror::Error)]
 enum UpdateError {
     #[error("Invalid update version {level} for feature {feature}. {cause}")]
@@ -153,7 +154,7 @@ pub(super) fn decide(
     Ok(decision)
 }
 
-/// The reply if one of the updates is invalid, so that none is applied.
+/// The reply to an UpdateFeatures request with an invalid update, because of which none is applied.
 #[must_use]
 pub fn refused(reason: &str) -> Reply {
     let message = format!(
@@ -225,7 +226,8 @@ fn record_for_update(
     match name {
         METADATA_VERSION => check_metadata_version(current, level, update.upgrade_type)?,
         KRAFT_VERSION if level < current => return Err(invalid(InvalidUpdate::KraftDowngrade)),
-        // The quorum writes the level. The reply is sent after the commit of this NoOp record.
+        // The Raft layer writes kraft.version, so there is no FeatureLevelRecord. The reply is sent
+        // after the commit of this NoOpRecord.
         KRAFT_VERSION => {
             return Ok(is_upgrade.then(|| Record::NoOp(NoOpRecord::default()).at(0)));
         }
@@ -318,8 +320,8 @@ fn check_dependencies(
         .map_err(InvalidUpdate::Level)
 }
 
-/// Eligible leader replicas need a `min.insync.replicas` that is the same on all nodes (KIP-966):
-/// sets the default of the cluster if it has none, and deletes the values of single brokers.
+/// The records that set a cluster-wide `min.insync.replicas` if there is none, and delete the
+/// values of single brokers. Eligible leader replicas need the same value on all nodes (KIP-966).
 fn min_isr_records(view: &View<'_>) -> Vec<VersionedRecord> {
     let cluster_configs = view.image.config(&ConfigResource::all_brokers());
     let has_default = cluster_configs.is_some_and(|configs| configs.get(MIN_ISR).is_some());

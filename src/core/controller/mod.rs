@@ -296,7 +296,8 @@ impl Decision {
 /// The maximum number of items in one request, and of records in one atomic decision.
 pub const RECORDS_PER_OPERATION_MAX: usize = 10_000;
 
-// The records of a step fit into one batch, so each rescue record stays beside its election.
+// The records of one step must fit into one batch. A step can have two for each partition: an
+// election, and the rescue record that says why it departs from Kafka's choice.
 const _: () = assert!(2 * settings::SLICE <= RECORDS_PER_OPERATION_MAX);
 
 /// The maximum number of items in a request whose items may need no record, but still take time.

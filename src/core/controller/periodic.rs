@@ -42,8 +42,8 @@ fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut DecisionDraft<'
     if soft.fencing_due <= now {
         let tolerance_ms = (view.settings.session_timeout_ms / 8).max(1);
         if now.since(soft.fencing_due) > tolerance_ms {
-            // This process was stalled. Heartbeats may wait in queues and sockets; process them
-            // before a broker is fenced.
+            // The check is late, so this process was stalled. Heartbeats may wait in queues and
+            // sockets, and must be processed before a broker is fenced.
             tracing::warn!("Controller stalled; fencing postponed by {tolerance_ms} ms");
             soft.fencing_due = now.plus_ms(tolerance_ms);
         } else {

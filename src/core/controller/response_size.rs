@@ -20,7 +20,7 @@ impl ResponseSize {
     /// Adds the size of the next item.
     ///
     /// # Errors
-    /// `POLICY_VIOLATION` above [`BYTES_MAX`].
+    /// `POLICY_VIOLATION` if the response exceeds [`BYTES_MAX`].
     pub(super) fn add(&mut self, bytes: usize) -> Result<(), ApiError> {
         self.0 = self.0.saturating_add(bytes);
         if self.0 > BYTES_MAX {

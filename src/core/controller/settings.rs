@@ -230,7 +230,7 @@ pub struct TokenSettings {
 pub struct TokenSecret(pub(super) String);
 
 impl TokenSecret {
-    /// Returns `None` for an empty text, which disables tokens.
+    /// Wraps the configured secret. Returns `None` for an empty text, which disables tokens.
     #[must_use]
     pub fn new(text: &str) -> Option<Self> {
         (!text.is_empty()).then(|| Self(text.to_owned()))

@@ -180,7 +180,7 @@ impl WorkQueue {
     }
 }
 
-/// An AlterPartition request between two slices.
+/// An unfinished AlterPartition request, whose partitions are decided one slice per step.
 #[derive(Clone, Debug)]
 pub(in crate::controller) struct AlteringIsrs {
     pub(super) sender: NodeId,
@@ -253,7 +253,7 @@ pub(super) enum Phase {
     Count(usize),
     /// Makes the deferred elections in which Kafka would elect this broker.
     EndWaits,
-    /// Changes every partition of the broker once.
+    /// Visits each partition of the broker once, and removes the broker from its ISR.
     Leave,
     /// Removes the broker from the ISRs that it has joined again.
     Rest,

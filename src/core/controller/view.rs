@@ -18,8 +18,8 @@ pub struct Context {
     pub client_id: String,
     /// The listener that received the request, or the Envelope that carried it.
     pub listener: String,
-    /// The security protocol of that listener. For a forwarded request it is the broker's
-    /// connection, not the client's.
+    /// The security protocol of `listener`. For a forwarded request, it is that of the broker's
+    /// connection, not of the client's.
     pub protocol: SecurityProtocol,
     /// Whether a broker forwarded the request in an Envelope. The broker has then done the checks
     /// that only brokers do.

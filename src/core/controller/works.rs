@@ -30,7 +30,7 @@ pub struct Step {
     pub before: Option<BrokerRollback>,
 }
 
-/// Runs one step of the first request and queues it again if work is left.
+/// Runs one step of the first unfinished request, and queues the request again if work is left.
 ///
 /// Only one broker leaves its ISRs at a time. Each stays unfenced until its last step, so with
 /// unclean elections two of them would elect each other for ever.
@@ -75,7 +75,8 @@ pub fn step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
             None => (decision.records, Some(Ok(decision.reply))),
         },
         Err(error) => {
-            // Earlier steps may have taken partitions from a broker that now stays.
+            // Earlier steps may have made partitions leaderless by removing a broker from their
+            // ISRs. That broker stays registered, so it can lead them again.
             soft.handovers.elect_later();
             (Vec::new(), Some(Err(error)))
         }

@@ -87,7 +87,8 @@ const FENCE: i8 = 1;
 const UNFENCE: i8 = -1;
 
 impl Handovers {
-    /// The tasks of a new active controller: elections that the previous one may not have finished.
+    /// Creates the queue of a new active controller. If partitions are leaderless, it starts with
+    /// elections, which the previous controller may not have finished.
     #[must_use]
     pub(in crate::controller) fn new(image: &Image) -> Self {
         let has_leaderless = image.leaderless_count() > 0;

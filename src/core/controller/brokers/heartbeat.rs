@@ -122,8 +122,8 @@ pub(in crate::controller) fn decide(
 
     let handovers = &mut soft.handovers;
     let mut is_shutdown_done = None;
-    // A controlled shutdown without an offset is continued: its task may have been replaced when
-    // the session expired.
+    // A controlled shutdown whose final offset is still unknown is continued even without a change
+    // of state: its task may have been replaced when the session expired.
     if next != current || soft.brokers.shutdown_offset(id) == Some(i64::MAX) {
         let is_done = match next {
             ControlState::Fenced | ControlState::ShutdownNow => {

@@ -189,7 +189,8 @@ impl Sessions {
         self.states.remove(&id);
     }
 
-    /// Stores the offset of a heartbeat, and whether the broker is fenced after it.
+    /// Stores the metadata offset that a broker has reported. If the broker is `fenced`, its
+    /// controlled shutdown is over.
     pub fn report(&mut self, id: NodeId, fenced: bool, metadata_offset: i64) {
         let state = self.states.entry(id).or_insert(NO_REPORT);
         state.metadata_offset = metadata_offset;

@@ -63,7 +63,7 @@ pub(in crate::controller) fn step(
     let id = pending.id;
     let broker = view.image.broker(id).ok_or_else(|| not_registered(id))?;
     if broker.epoch != pending.epoch {
-        // The broker has registered again, which replaces this request.
+        // The broker has registered again since the first step, and its new registration stays.
         return Ok(Decision::only(success_reply()));
     }
 
@@ -72,7 +72,7 @@ pub(in crate::controller) fn step(
         Phase::Count(count) => {
             let position = leaders::leave_all(view, id, pending.position, &mut records);
             let count = count + std::mem::take(&mut records).len();
-            // The removal of the registration is one more record.
+            // At the limit, there is no room left for the UnregisterBrokerRecord.
             if count >= RECORDS_PER_OPERATION_MAX {
                 return Err(too_large());
             }

@@ -162,7 +162,7 @@ impl IsrChanges<'_, '_> {
             }
             pending.decided += count;
 
-            // A topic without partitions costs time too.
+            // A topic without partitions takes time too, so it uses one unit of the budget.
             budget -= count.max(1);
         }
     }
@@ -236,7 +236,7 @@ impl IsrChanges<'_, '_> {
 
         if leader != self.sender.0 && leader != NO_LEADER_CHANGE {
             // The change is written, but it completed a reassignment that moved the leadership. The
-            // sender must read that from the log first.
+            // sender must learn the new leader from the metadata log.
             return error_result(index, ErrorCode::NewLeaderElected);
         }
         state.into_result(index)

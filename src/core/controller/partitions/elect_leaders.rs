@@ -54,7 +54,8 @@ pub(in crate::controller) fn decide(
         }
     };
 
-    // The other half of the timeout is for the queue, the commit and the way back.
+    // Elections may wait for log comparisons for half of the request's timeout. The other half is
+    // for the queue, the commit and the response.
     let wait_ms = u64::try_from(request.timeout_ms / 2).unwrap_or(0);
     let mut results = Results {
         topics: Vec::new(),

@@ -8,7 +8,7 @@ pub const UNCLEAN: &str = "unclean.leader.election.enable";
 pub enum Election {
     /// The preferred replica if it can lead, otherwise the same choice as `Online`.
     Preferred,
-    /// The current leader if it is valid, otherwise a replica that has all committed records.
+    /// The current leader if it can stay, otherwise a replica that has all committed records.
     Online,
     /// Like `Online`, and as a last resort a replica that may lack records.
     Unclean,

@@ -24,8 +24,8 @@ pub const RECOVERED: i8 = 0;
 /// The `LeaderRecoveryState` of a partition whose leader recovers from an unclean election.
 pub const RECOVERING: i8 = 1;
 
-/// Broker ids, borrowed from the old partition until they change: there may be a hundred thousand
-/// changes at once, and most keep most lists.
+/// A list of broker ids, borrowed from the old partition until it changes. There may be a hundred
+/// thousand changes at once, and each leaves most of its lists as they are.
 type BrokerIds<'a> = Cow<'a, [i32]>;
 
 /// The result of a [`Change`].

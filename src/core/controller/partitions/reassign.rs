@@ -71,8 +71,8 @@ pub(in crate::controller) fn decide(
     Ok(decision)
 }
 
-/// The claims of deferred elections that the request would erase, because it gives the ISR of their
-/// partition to other replicas, or removes the replica that Kafka would elect.
+/// Finds the deferred elections that the request would make impossible, because it gives the ISR of
+/// their partition to other replicas, or removes the replica that Kafka would elect.
 fn erased_claims<'a>(
     view: &View<'a>,
     soft: &SoftState,
@@ -87,7 +87,7 @@ fn erased_claims<'a>(
     let mut limits = Limits::new(view);
     let drained_brokers = limits.drained(view, targets(view, request));
 
-    // A request can name a partition twice.
+    // The map has each partition once, although a request can name it twice.
     let mut claims = BTreeMap::new();
     for requested in &request.topics {
         let Some(topic) = view.image.topic_by_name(&requested.name) else {

@@ -40,7 +40,7 @@ type OwnerHash = [u8; 32];
 impl BucketOwner<'_> {
     fn hash(self) -> OwnerHash {
         let mut hash = Sha256::new();
-        // The length separates the two names.
+        // The length prefix keeps ("ab", "c") and ("a", "bc") from having the same hash.
         hash.update((self.user.len() as u64).to_be_bytes());
         hash.update(self.user);
         hash.update(self.client_id);
