@@ -8,7 +8,7 @@ use kraftd_core::types::format::span;
 use kraftd_core::types::ids::base64url;
 use kraftd_diagnosis::facts::members::{Controller, Quorum};
 use kraftd_diagnosis::facts::quorum::Member;
-use kraftd_diagnosis::facts::voter::VoterFacts;
+use kraftd_diagnosis::facts::voter::{Implementation, VoterFacts};
 use kraftd_diagnosis::remedies::Bootstrap;
 use kraftd_diagnosis::{Check, Finding};
 use serde_json::{Value, json};
@@ -89,7 +89,7 @@ fn controller<'a>(quorum: &Quorum<'a>, member: &Controller<'a>) -> Value {
         "isVoter": (!quorum.voters.is_empty()).then_some(member.voter.is_some()),
         "error": member.error,
         "role": view.map_or(unreachable, |_| role.as_ref().map(RoleName::as_str)),
-        "implementation": direct.and_then(VoterFacts::implementation),
+        "implementation": direct.and_then(VoterFacts::implementation).map(Implementation::name),
         "epoch": view.and_then(VoterFacts::epoch),
         "leaderId": view.and_then(VoterFacts::leader).map(|id| id.0),
         "highWatermark": view.and_then(VoterFacts::high_watermark),

@@ -8,21 +8,26 @@ use super::voter::Answer;
 use super::{meter, report};
 
 impl ClusterFacts {
-    /// What the controllers know, with the leader's report on the brokers.
+    /// Builds the facts from the controllers' answers, including the leader's report on the
+    /// brokers.
     pub fn new(answers: Vec<Answer>, node: Option<OwnNode>) -> Self {
-        let all = Quorum::new(&answers);
-        // A node also has diagnoses of its own.
-        let quorum = node
-            .as_ref()
-            .map_or_else(|| all.report(), |node| quorum_view(&node.status));
-        let readings = all
+        let controllers = Quorum::new(&answers);
+
+        // A running node uses its local status, which also has its own diagnoses of sick brokers.
+        let quorum = match &node {
+            Some(node) => quorum_view(&node.status),
+            None => controllers.report(),
+        };
+
+        let readings = controllers
             .leader()
             .and_then(|view| Some(&view.own.as_ref()?.readings[..]));
         let replicas = quorum.voter_ids().chain(quorum.log_ends.keys().copied());
-        let settings = all
+        let settings = controllers
             .members
             .iter()
             .filter_map(|member| Some((member.id.0, member.view?.settings.clone()?)));
+
         Self {
             brokers: report::decode(readings.unwrap_or_default(), replicas.map(|id| id.0)),
             controller_settings: settings.collect(),
@@ -35,9 +40,10 @@ impl ClusterFacts {
 
     /// Adds what this process has measured to what the leader has reported.
     pub fn merge(&mut self, measured: Brokers) {
-        for (id, mut own) in measured {
-            meter::merge(&mut own, &mut self.brokers.remove(&id).unwrap_or_default());
-            self.brokers.insert(id, own);
+        for (id, mut local) in measured {
+            let mut reported = self.brokers.remove(&id).unwrap_or_default();
+            meter::merge(&mut local, &mut reported);
+            self.brokers.insert(id, local);
         }
     }
 }

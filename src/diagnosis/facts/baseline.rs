@@ -1,4 +1,4 @@
-//! The state that a snapshot adds to a history that does not begin at offset 0.
+//! The state from a snapshot, which completes a history that does not begin at offset 0.
 //!
 //! A record has only the new value, so the log alone cannot tell a replaced disk from a restart, or
 //! the deletion of `__consumer_offsets` from that of any older topic.
@@ -16,7 +16,7 @@ pub struct Baseline {
     /// The end offset of the snapshot, exclusive.
     end: Offset,
     directories: BTreeMap<i32, Vec<Uuid>>,
-    /// In the order of [`INTERNAL`].
+    /// The ids of the internal topics, in the order of [`INTERNAL`].
     pub(super) internal_ids: [Option<Uuid>; INTERNAL.len()],
 }
 
@@ -30,7 +30,8 @@ impl Baseline {
         }
     }
 
-    /// Stands in for a snapshot that is missing or corrupt. It precedes no record.
+    /// A placeholder for a snapshot that is missing or corrupt. It precedes no record, so it proves
+    /// nothing.
     pub fn unavailable() -> Self {
         Self::new(Offset(i64::MAX))
     }

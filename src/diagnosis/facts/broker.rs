@@ -1,4 +1,5 @@
-//! What only a broker itself can tell. This process has measured it, or the leader has.
+//! The facts that only a query of the broker itself shows. Either this process or the active
+//! controller has measured them.
 
 use std::collections::BTreeMap;
 
@@ -9,22 +10,24 @@ use kraftd_core::records::readings::{Disk, Progress, Settings, Slowness, Stall};
 
 use super::fact::Fact;
 
-/// After a watch of this length, the rules for slow and stuck followers have their evidence.
+/// After measuring for this long, the rules for slow and stuck followers have enough evidence.
 pub const WATCH_MS: u64 = 14_000;
 
-/// By id.
+/// The facts about each broker, by broker id.
 pub type Brokers = BTreeMap<i32, BrokerFacts>;
 
-/// A key for which a broker applies another value than the log has.
+/// A config whose effective value at a broker differs from its value in the metadata log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Difference {
-    /// Empty for a setting of the broker.
+    /// The topic that has the config. Empty for a broker config.
     pub topic: String,
     pub key: String,
-    /// Empty for none, like `logged`.
+    /// The value that the broker applies. Empty if it has none.
     pub in_force: String,
+    /// The value in the metadata log. Empty if the log has none.
     pub logged: String,
-    /// What this broker applies without such a value. `None` unless the broker has shown it.
+    /// The value that this broker applies without the dynamic config. `None` unless the broker has
+    /// reported it.
     pub default: Option<String>,
     /// Where the broker says that the effective value is set, if that is a dynamic config.
     pub source: Option<Place>,
@@ -35,21 +38,23 @@ pub struct Difference {
 /// A broker has taken seconds for a cheap request, unlike its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SlowResponse {
-    /// After a timeout, the time until then.
+    /// The broker's response time. If the request timed out, this is the time until the timeout.
     pub response_ms: u64,
     /// The median of the other brokers' slowest responses.
     pub peers_ms: u64,
 }
 
+/// What queries of one broker have shown.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct BrokerFacts {
-    /// The volumes, the most urgent first. A report leaves out calm ones, except the fullest.
+    /// The broker's volumes, the most urgent first. The leader's report has only the first one and
+    /// those that deserve a finding.
     pub disks: Fact<Vec<Disk>>,
-    /// The number of its log directories, with those that have failed.
+    /// The number of the broker's log directories, including failed ones.
     pub directories: Option<usize>,
-    /// A new connection from this process, at the listener that the user has named.
+    /// Whether this process could open a new connection to the listener that the user has named.
     pub entrance: Fact<()>,
-    /// At the listener that the source of these facts uses.
+    /// The validity of the certificate at the listener that the measuring process uses.
     pub certificate: Fact<Validity>,
     /// The partitions of `__consumer_offsets` that the broker leads, but does not serve.
     pub coordinators: Fact<Vec<Stall>>,
@@ -58,31 +63,31 @@ pub struct BrokerFacts {
     pub replication: Fact<Replication>,
     pub slow_response: Fact<Option<SlowResponse>>,
     pub settings: Fact<Settings>,
-    /// The keys for which it applies another value than the metadata log has.
+    /// The configs whose effective value differs from the one in the metadata log.
     pub in_force: Fact<Vec<Difference>>,
-    /// A denied query shows an authorizer, too.
+    /// Whether the broker has an authorizer. A denied query also shows that it has one.
     pub has_authorizer: Option<bool>,
-    /// Set if the broker answers although it is fenced: the line of its file that names the
-    /// controllers, or an empty text.
+    /// Set if the broker responds although it is fenced. The value is the property of its
+    /// `server.properties` that names the controllers, or empty if that is unknown.
     pub cut_off: Option<String>,
-    /// What the last query of a fenced broker has shown of its port.
+    /// How the last connection to the port of a fenced broker has failed.
     pub port: Option<PortSymptom>,
     /// The volumes that were about to be full in the broker's last answer.
     pub filled: Vec<Disk>,
-    /// For how long the source of these facts has measured.
+    /// For how long the process that gathered these facts has been measuring.
     pub watched_ms: u64,
 }
 
-/// How a broker copies from its leaders.
+/// How a broker replicates from the leaders of its partitions.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Replication {
     pub slowness: Option<Slowness>,
-    /// Of its lagging replicas, and of those that reassignments add.
+    /// The progress of the broker's lagging replicas, and of those that reassignments add to it.
     pub progress: Vec<Progress>,
 }
 
 impl BrokerFacts {
-    /// Whether a further watch would not show more of the replication.
+    /// Whether the replication has been measured for so long that more time would show nothing new.
     pub const fn is_replication_measured(&self) -> bool {
         self.watched_ms >= WATCH_MS && self.replication.gap().is_none()
     }

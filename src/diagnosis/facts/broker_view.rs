@@ -1,4 +1,5 @@
-//! The limits of an image that consists of what the brokers tell a client.
+//! With broker access only, the image is built from what the brokers tell a client. This module
+//! says in which ways such an image can be outdated or incomplete.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,84 +15,97 @@ use kraftd_core::types::{ErrorCode, HostPort};
 use super::fact::Fact;
 use super::voter::{Answer, VoterFacts};
 
+/// The origin and the limits of an image that was built from the responses of brokers.
 #[derive(Clone, Debug, Default)]
 pub struct BrokerView {
+    /// The broker whose metadata the image shows.
     pub address: HostPort,
-    /// The report of the quorum's leader, which the broker has passed on.
+    /// The DescribeQuorum response of the quorum's leader, which the broker has forwarded.
     pub report: Option<Arc<DescribeQuorumResponse>>,
-    /// Why the broker has passed on no report. Reassignments are then unknown, too.
+    /// The error with which the broker failed DescribeQuorum. Reassignments are then unknown, too.
     pub refusal: Option<ErrorCode>,
-    /// The broker had all that the leader had committed at the time of the report.
+    /// The broker had all records that the leader had committed at the time of `report`.
     pub is_current: bool,
     /// The broker has applied records that the leader has not committed.
     pub is_ahead: bool,
-    /// Why no broker has renewed the image: a sentence without its full stop.
+    /// Why the image could not be refreshed from any broker, as a sentence without its full stop.
     pub error: Option<String>,
-    /// No known broker has answered any request of the last reading.
+    /// No known broker has responded to any request of the last refresh.
     pub is_unanswered: bool,
     /// For each broker, the number of topics in its log directories that the image lacks.
     pub hidden_topics: BTreeMap<i32, Fact<usize>>,
     /// The brokers that cannot list all their topics: they are fenced, or a directory is offline.
     pub without_list: BTreeSet<i32>,
-    /// Whether the login may describe every possible topic; `None` without the ACLs, or unasked.
+    /// Whether the principal may describe every possible topic. `None` if the ACLs are unknown or
+    /// were not requested.
     pub may_describe_all: Option<bool>,
+    /// The number of topics on which the principal lacks DESCRIBE_CONFIGS.
     pub topics_without_settings: usize,
-    /// The highest `min.insync.replicas` in the files of the active brokers. The image has the
-    /// dynamic values of the brokers that have answered.
+    /// The highest `min.insync.replicas` in the static configs of the active brokers. The dynamic
+    /// values of the brokers that have responded are in the image.
     pub min_isr: Fact<usize>,
     pub knows_acls: bool,
     pub has_zookeeper: bool,
     pub kraft_version: i16,
-    /// A feature level that this release does not know, as a clause.
+    /// A clause that names a feature level that this release of kraftd does not know.
     pub unknown_level: Option<String>,
 }
 
-/// Why the image may differ from the cluster.
+/// A reason why the image may differ from the cluster, with advice for the user.
 #[derive(Clone, Debug)]
 pub struct Lack {
     pub text: String,
     pub advice: &'static str,
-    /// Waiting does not end it.
+    /// Whether the limitation is permanent, so that waiting does not help.
     pub is_final: bool,
 }
 
-const GRANT: &str = "The principal needs DESCRIBE and DESCRIBE_CONFIGS on the cluster and on all \
+const ADVICE_GRANT_ACLS: &str = "\
+    The principal needs DESCRIBE and DESCRIBE_CONFIGS on the cluster and on all \
     topics, and no ACL that denies them: see docs/status.md#broker-access-only.";
-const START: &str = "Start or repair that broker, or use --bootstrap-controller. The brokers do \
+const ADVICE_START_BROKER: &str = "\
+    Start or repair that broker, or use --bootstrap-controller. The brokers do \
     not list their ACLs, so kraftd cannot tell whether this principal sees all topics.";
-const USE_LOG: &str = "Try again in a minute. Until then, only the controllers' metadata log has \
+const ADVICE_RETRY: &str = "\
+    Try again in a minute. Until then, only the controllers' metadata log has \
     the full state.";
 
 impl Lack {
-    const fn of_right(text: String) -> Self {
+    const fn missing_permission(text: String) -> Self {
         Self {
             text,
-            advice: GRANT,
+            advice: ADVICE_GRANT_ACLS,
             is_final: true,
         }
     }
 
-    const fn of_state(text: String) -> Self {
+    const fn transient(text: String) -> Self {
         Self {
             text,
-            advice: USE_LOG,
+            advice: ADVICE_RETRY,
             is_final: false,
         }
     }
 }
 
 impl BrokerView {
-    /// Keeps what is known of the last image, but nothing of the present.
+    /// Marks the view as outdated after a failed refresh. What describes the last image stays, and
+    /// what describes the quorum's present state is dropped.
     pub fn outdate(&mut self, error: String) {
-        (self.report, self.refusal, self.is_current) = (None, None, false);
-        (self.error, self.is_ahead) = (Some(error), false);
+        self.report = None;
+        self.refusal = None;
+        self.is_current = false;
+        self.is_ahead = false;
+        self.error = Some(error);
     }
 
+    /// The answer of the quorum's leader, if the broker has forwarded one.
     pub fn leader(&self) -> Option<Answer> {
         VoterFacts::forwarded(self.report.as_deref()?.clone(), &self.address)
     }
 
-    /// No broker would pass on a report to this login.
+    /// Whether DescribeQuorum is denied or unsupported, so that no other broker would forward it
+    /// either.
     pub const fn is_quorum_hidden(&self) -> bool {
         matches!(
             self.refusal,
@@ -99,12 +113,12 @@ impl BrokerView {
         )
     }
 
-    /// The broker answers, but no active controller answers the broker.
+    /// Whether the broker responds, but gets no response from an active controller.
     pub const fn is_isolated(&self) -> bool {
         self.refusal.is_some() && !self.is_quorum_hidden()
     }
 
-    /// Why the broker has passed on no report, as a clause.
+    /// A clause that says why the broker has not forwarded a DescribeQuorum response.
     pub fn why_refused(&self) -> Option<String> {
         Some(match self.refusal? {
             _ if self.has_zookeeper => "the cluster uses ZooKeeper, not KRaft".to_owned(),
@@ -118,23 +132,30 @@ impl BrokerView {
         })
     }
 
+    /// Why the image may be outdated. `None` if it is current.
     pub fn why_old(&self) -> Option<Lack> {
         if let Some(error) = &self.error {
-            return Some(Lack::of_state(format!(
+            return Some(Lack::transient(format!(
                 "{error}. The state may be outdated."
             )));
         }
-        let difference = match self.is_ahead {
-            true => "it has records that the quorum lacks",
-            false => "it lacks records that the quorum has committed",
+        if self.is_current {
+            return None;
+        }
+
+        let difference = if self.is_ahead {
+            "it has records that the quorum lacks"
+        } else {
+            "it lacks records that the quorum has committed"
         };
         let why = self.why_refused().unwrap_or_else(|| difference.to_owned());
         let text = format!(
             "The metadata of the broker at {} may be outdated: {why}.",
             self.address
         );
-        (!self.is_current).then(|| match self.refusal {
-            Some(ErrorCode::ClusterAuthorizationFailed) => Lack::of_right(text),
+
+        Some(match self.refusal {
+            Some(ErrorCode::ClusterAuthorizationFailed) => Lack::missing_permission(text),
             _ if self.has_zookeeper => Lack {
                 text,
                 advice: "Most checks work only after the migration to KRaft.",
@@ -142,46 +163,57 @@ impl BrokerView {
             },
             _ => Lack {
                 is_final: self.is_quorum_hidden(),
-                ..Lack::of_state(text)
+                ..Lack::transient(text)
             },
         })
     }
 
     /// Why this broker may have replicas that the image lacks.
     pub fn why_hidden(&self, broker: i32) -> Option<Lack> {
+        // A broker's list of topics is not needed if no ACL can hide a topic from the principal.
         let has_no_list = self.without_list.contains(&broker);
         if has_no_list && self.may_describe_all == Some(true) {
             return None;
         }
+
         let unknown = Fact::Missing(Reason::Unanswered);
         let topics = self.hidden_topics.get(&broker).unwrap_or(&unknown);
-        if let Some(hidden) = topics.value().filter(|hidden| **hidden > 0) {
-            return Some(Lack::of_right(format!(
+        if let Some(hidden) = topics.value()
+            && *hidden > 0
+        {
+            return Some(Lack::missing_permission(format!(
                 "Broker {broker} has {} that this principal cannot see.",
                 count(*hidden, "topic")
             )));
         }
+
         let why = topics.gap()?;
         let text =
             format!("Broker {broker} has not listed its topics, so some may be hidden: {why}.");
+
+        if matches!(why, Reason::Denied(_)) {
+            return Some(Lack::missing_permission(text));
+        }
+        if !has_no_list {
+            return Some(Lack::transient(text));
+        }
         Some(match self.may_describe_all {
-            _ if matches!(why, Reason::Denied(_)) => Lack::of_right(text),
-            _ if !has_no_list => Lack::of_state(text),
             Some(_) => Lack {
                 // The broker may be about to return.
                 is_final: false,
-                ..Lack::of_right(format!(
+                ..Lack::missing_permission(format!(
                     "{text} The principal lacks DESCRIBE on some topics."
                 ))
             },
             None => Lack {
-                advice: START,
-                ..Lack::of_state(text)
+                advice: ADVICE_START_BROKER,
+                ..Lack::transient(text)
             },
         })
     }
 
-    /// A leader applies its own `min.insync.replicas`, unless eligible leader replicas forbid one.
+    /// Why the effective `min.insync.replicas` is unknown. A partition's leader applies its own
+    /// static value, unless eligible leader replicas are enabled, which rule such a value out.
     pub fn why_min_isr_unknown(&self, image: &Image) -> Option<Lack> {
         let why = self.min_isr.gap().filter(|why| **why != Reason::NotAsked)?;
         let text = format!("The {MIN_ISR} of a broker is unknown: {why}.");
@@ -192,30 +224,36 @@ impl BrokerView {
         })
     }
 
+    /// Why the configs of some topics are unknown.
     pub fn why_settings_unknown(&self) -> Option<Lack> {
         let topics = count(self.topics_without_settings, "topic");
         (self.topics_without_settings > 0).then(|| {
-            Lack::of_right(format!(
+            Lack::missing_permission(format!(
                 "The principal lacks DESCRIBE_CONFIGS on {topics}, so {MIN_ISR} is unknown."
             ))
         })
     }
 
-    /// `None` if the image has all topics. For a fenced broker, its last list counts.
+    /// Why the image may lack topics, or `None` if it has all of them. For a fenced broker, its
+    /// last list of topics counts.
     pub fn why_any_hidden(&self, image: &Image) -> Option<Lack> {
-        let had_none = |id| self.hidden_topics.get(&id).and_then(Fact::value) == Some(&0);
-        let brokers = image.brokers().values();
-        let open = brokers.filter(|broker| !(broker.fenced && had_none(broker.id.0)));
-        open.filter_map(|broker| self.why_hidden(broker.id.0))
-            .min_by_key(|lack| !lack.is_final)
+        let had_none_hidden = |id| self.hidden_topics.get(&id).and_then(Fact::value) == Some(&0);
+
+        // A permanent limitation is reported in preference to one that waiting can end.
+        image
+            .brokers()
+            .values()
+            .filter(|broker| !(broker.fenced && had_none_hidden(broker.id.0)))
+            .filter_map(|broker| self.why_hidden(broker.id.0))
+            .min_by_key(|limitation| !limitation.is_final)
     }
 
-    /// `None` if the view is current and complete.
+    /// Why the image may be outdated or incomplete. `None` if it is neither.
     pub fn doubt(&self, image: &Image) -> Option<Lack> {
         self.why_old().or_else(|| self.why_any_hidden(image))
     }
 
-    /// Where the view comes from.
+    /// The sentences that tell the user from which broker the image comes, and what it leaves out.
     pub fn origin(&self, image: &Image) -> String {
         format!(
             "This output has only what the broker at {} shows to this principal: {}. Topics on \
@@ -225,16 +263,16 @@ impl BrokerView {
         )
     }
 
-    /// What a client can know, but this one does not: sentences with the cause.
+    /// Sentences about the facts that a client could know but this one lacks, each with the cause.
     pub fn gaps(&self) -> Vec<String> {
         let doubts = [self.why_old(), self.why_settings_unknown()]
             .into_iter()
             .flatten();
-        let moves = "Running reassignments are unknown. A replica that is not in sync may be the \
-                     target of one.";
+        let unknown_reassignments = "Running reassignments are unknown. A replica that is not in \
+             sync may be the target of one.";
         doubts
             .map(|doubt| doubt.text)
-            .chain(self.refusal.map(|_| moves.to_owned()))
+            .chain(self.refusal.map(|_| unknown_reassignments.to_owned()))
             .collect()
     }
 }

@@ -1,4 +1,5 @@
-//! Most partitions of a large cluster look like others, so a rule can reuse its results.
+//! A cache of a rule's results by the shape of a partition: its replicas, ISR, leader and so on. In
+//! a large cluster, most partitions have the same shape as many others.
 
 use std::hash::Hash;
 
@@ -6,10 +7,11 @@ use foldhash::fast::FixedState;
 use indexmap::IndexMap;
 use kraftd_core::image::Partition;
 
-/// With hundreds of brokers, nearly each partition has its own shape.
+/// The most shapes that are cached. With hundreds of brokers, nearly every partition has its own.
 pub(super) const SHAPES_MAX: usize = 20_000;
 
-/// Results for the partitions of one image. `Settings` is what the rule reads of their topic.
+/// A rule's results for the partitions of one image. `Settings` holds the topic configs that the
+/// rule reads.
 pub struct ByShape<Settings, T>(IndexMap<([u32; 4], Settings), T, FixedState>);
 
 impl<Settings, T> Default for ByShape<Settings, T> {
@@ -19,6 +21,7 @@ impl<Settings, T> Default for ByShape<Settings, T> {
 }
 
 impl<Settings: Hash + Eq, T> ByShape<Settings, T> {
+    /// Returns the cached result for partitions like `state`, and runs `rule` if there is none.
     #[inline]
     pub fn get(
         &mut self,

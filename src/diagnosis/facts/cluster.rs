@@ -20,7 +20,7 @@ use super::settings::ControllerSettings;
 use super::source::Source;
 use super::voter::Answer;
 
-/// The followers that are in sync and stand still, but have no diagnosis.
+/// The followers that are in the ISR and have stopped replicating, but are not diagnosed as sick.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Suspects {
     pub brokers: BTreeSet<i32>,
@@ -41,19 +41,21 @@ pub struct PastProblem {
     pub topics: Vec<Arc<str>>,
 }
 
+/// What is known of a cluster beside its metadata.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterFacts {
     pub source: Source,
     pub quorum: QuorumView,
-    /// Known if this process has looked for sick brokers itself. Its diagnoses are in `quorum`.
+    /// The suspected brokers, if this process has sampled the brokers itself. Its diagnoses are in
+    /// `quorum`.
     pub sampling: Fact<Suspects>,
-    /// A broker without an entry was not asked.
+    /// The facts about each broker. A broker without an entry was not queried.
     pub brokers: Brokers,
     /// What each controller has answered.
     pub answers: Vec<Answer>,
-    /// `None` for a command.
+    /// The running node that makes the diagnosis. `None` for a command.
     pub node: Option<OwnNode>,
-    /// Of the controllers that have told them.
+    /// The configs of each controller that has reported them, by node id.
     pub controller_settings: BTreeMap<i32, ControllerSettings>,
     /// The problems that keep returning. Empty for a command.
     pub recurring: Vec<PastProblem>,
@@ -71,7 +73,7 @@ impl ClusterFacts {
         active.all(|broker| self.brokers.get(&broker.id.0).is_some_and(test))
     }
 
-    /// Of the active brokers that have told them.
+    /// The configs of each active broker that has reported them.
     pub fn broker_settings<'a>(
         &'a self,
         image: &'a Image,
@@ -85,21 +87,24 @@ impl ClusterFacts {
         })
     }
 
-    /// The highest `min.insync.replicas` of the active brokers, if all have told theirs. The view
-    /// from the brokers has read the values itself.
+    /// The highest `min.insync.replicas` of the active brokers, if all of them have reported
+    /// theirs.
     pub fn min_isr(&self, image: &Image) -> Option<usize> {
-        if let Some(highest) = self
-            .source
-            .broker_view()
-            .and_then(|view| view.min_isr.value())
+        // With broker access only, the value was read together with the metadata.
+        if let Some(view) = self.source.broker_view()
+            && let Some(highest) = view.min_isr.value()
         {
             return Some(*highest);
         }
-        let values = self
+
+        if !self.all_active(image, |broker| broker.settings.gap().is_none()) {
+            return None;
+        }
+        let values: Option<Vec<usize>> = self
             .broker_settings(image)
-            .map(|(_, known)| known.get(MIN_ISR)?.parse().ok());
-        let highest = Option::<Vec<usize>>::from_iter(values)?.into_iter().max();
-        highest.filter(|_| self.all_active(image, |broker| broker.settings.gap().is_none()))
+            .map(|(_, settings)| settings.get(MIN_ISR)?.parse().ok())
+            .collect();
+        values?.into_iter().max()
     }
 
     /// The clients that kraftd controllers have refused lately.
@@ -107,7 +112,7 @@ impl ClusterFacts {
         let views = self.answers.iter().flat_map(|answer| &answer.view);
         views
             .flat_map(|view| &view.own)
-            .flat_map(|own| &own.report.refusals)
+            .flat_map(|status| &status.report.refusals)
     }
 
     pub fn disks(&self) -> impl Iterator<Item = &Disk> {
@@ -120,7 +125,7 @@ impl ClusterFacts {
         brokers.filter_map(|broker| broker.replication.value())
     }
 
-    /// See [`BrokerFacts::port`].
+    /// How the last connection to the port of a fenced broker has failed.
     pub fn port(&self, id: i32) -> Option<PortSymptom> {
         self.brokers.get(&id)?.port
     }

@@ -13,7 +13,7 @@ pub enum Condition {
 }
 
 impl Condition {
-    /// The worst first.
+    /// All conditions, the worst first.
     pub const ALL: [Self; 4] = [
         Self::Offline,
         Self::UnderMinIsr,
@@ -21,29 +21,42 @@ impl Condition {
         Self::Reassigning,
     ];
 
-    /// The name in URLs, JSON and labels.
+    /// The condition's name in URLs, JSON and metric labels.
     pub const fn key(self) -> &'static str {
-        ["offline", "underMinIsr", "underReplicated", "reassigning"][self as usize]
+        match self {
+            Self::Offline => "offline",
+            Self::UnderMinIsr => "underMinIsr",
+            Self::UnderReplicated => "underReplicated",
+            Self::Reassigning => "reassigning",
+        }
     }
 
+    /// The condition's name in text for people.
     pub const fn label(self) -> &'static str {
-        [
-            "offline",
-            "below min ISR",
-            "under-replicated",
-            "being reassigned",
-        ][self as usize]
+        match self {
+            Self::Offline => "offline",
+            Self::UnderMinIsr => "below min ISR",
+            Self::UnderReplicated => "under-replicated",
+            Self::Reassigning => "being reassigned",
+        }
     }
 
-    /// As on the brokers, only partitions with a leader lack replicas. Replicas that a reassignment
-    /// adds are not missing, but they do raise the minimum, which the whole list of replicas caps.
+    /// Whether the partition is in this condition.
     pub fn applies(self, partition: Partition<'_>, min_isr: MinIsr<'_>) -> bool {
-        let (leader, replicas) = (partition.leader(), partition.replicas().len());
-        let lacks = |wanted| leader >= 0 && partition.isr().len() < wanted;
+        let leader = partition.leader();
+        let replica_count = partition.replicas().len();
+
+        // As in the brokers' metrics, only a partition with a leader counts as lacking replicas.
+        let is_isr_below = |size| leader >= 0 && partition.isr().len() < size;
+
+        // Replicas that a reassignment adds do not count as missing. But they can raise the min
+        // ISR, because its cap is the length of the whole replica list.
         match self {
             Self::Offline => leader < 0,
-            Self::UnderMinIsr => lacks(min_isr.needed(partition)),
-            Self::UnderReplicated => lacks(replicas.saturating_sub(partition.adding().len())),
+            Self::UnderMinIsr => is_isr_below(min_isr.needed(partition)),
+            Self::UnderReplicated => {
+                is_isr_below(replica_count.saturating_sub(partition.adding().len()))
+            }
             Self::Reassigning => partition.reassigning(),
         }
     }

@@ -1,4 +1,5 @@
-//! Counts over all partitions. An update reads only what has changed.
+//! Counts the partitions by condition and by broker. An update for a new image reads only the
+//! topics that have changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -18,34 +19,42 @@ use super::listed::LISTED_MAX;
 use super::matches::Matches;
 use super::survey::{Scope, Survey};
 
-/// The counts of one image.
+/// The sign with which a partition enters the counts.
+const ADD: isize = 1;
+/// The sign with which a partition leaves the counts.
+const SUBTRACT: isize = -1;
+
+/// The partition counts of one image.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Counts {
     image: Image,
     pub default_min_isr: Defaults,
     total: ByCondition,
-    /// By id; only topics that need attention.
+    /// The counts of each topic that needs attention, by topic id.
     topics: IndexMap<Uuid, ByCondition, FixedState>,
-    /// Only brokers with replicas, registered or not.
+    /// The load of each broker that has replicas, whether it is registered or not.
     pub brokers: BTreeMap<i32, Load>,
     layout: Layout,
     /// The topics with each weakness that occurs.
     pub(crate) weaknesses: BTreeMap<Weakness, BTreeSet<Arc<str>>>,
-    /// Computed on demand, and kept until a broker or a topic that needs attention changes.
+    /// The survey of the whole cluster. It is computed on demand, and kept until a broker or a
+    /// topic that needs attention changes.
     survey: OnceLock<Survey>,
     pub(crate) matches: Matches,
 }
 
-/// The partitions of a broker.
+/// The numbers of replicas and leaderships of one broker.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Load {
     pub leaders: usize,
-    /// Partitions of which it is the first replica.
+    /// The number of partitions whose preferred leader is this broker.
     pub preferred: usize,
-    /// Those of them that another broker leads, although this one is in sync.
+    /// The number of its preferred partitions that another broker leads, although this one is in
+    /// the ISR.
     pub displaced: usize,
-    /// Its replicas outside of the ISR.
+    /// The number of the broker's replicas that are not in the ISR.
     pub(crate) out_of_sync: usize,
+    /// The number of the broker's replicas in each log directory, by directory id.
     by_directory: BTreeMap<u128, usize>,
 }
 
@@ -54,11 +63,13 @@ impl Load {
         self.by_directory.values().sum()
     }
 
-    /// The replicas that are older than `metadata.version` 3.7-IV2, until their broker restarts.
+    /// Whether some replicas have no directory id. That holds for replicas from before
+    /// `metadata.version` 3.7-IV2, until their broker restarts.
     pub(crate) fn has_replicas_without_directory(&self) -> bool {
         self.by_directory.contains_key(&DIR_MIGRATING.as_u128())
     }
 
+    /// The number of the broker's log directories that have replicas and are offline.
     pub fn offline_directories(&self, broker: &Broker) -> usize {
         self.by_directory
             .keys()
@@ -72,7 +83,7 @@ impl Counts {
         &self.image
     }
 
-    /// For rules that read no partitions.
+    /// Counts that have only the image, for rules that read no partitions.
     pub(crate) fn without_partitions(image: &Image) -> Self {
         Self {
             image: image.clone(),
@@ -80,7 +91,7 @@ impl Counts {
         }
     }
 
-    /// `None` if the topic needs no attention.
+    /// The number of the topic's partitions in each condition. `None` if it needs no attention.
     pub fn of_topic(&self, topic: TopicRef<'_>) -> Option<&ByCondition> {
         self.topics.get(&topic.id())
     }
@@ -89,7 +100,7 @@ impl Counts {
         self.of_topic(self.image.topic_by_name(topic)?)
     }
 
-    /// The topics that need attention, in the order of storage.
+    /// The topics that need attention, in the order in which the image stores them.
     pub fn troubled(&self) -> impl Iterator<Item = (TopicRef<'_>, &ByCondition)> {
         let topics = self.image.topics_unordered();
         topics
@@ -97,29 +108,30 @@ impl Counts {
             .take(self.topics.len())
     }
 
+    /// Lists the partitions in `scope` that need attention, with at most `limit` in each list.
     pub(crate) fn survey(&self, scope: Scope<'_>, limit: usize) -> Survey {
-        let (image, defaults) = (&self.image, &self.default_min_isr);
+        let image = &self.image;
+        let defaults = &self.default_min_isr;
+
         let topics = match scope {
             Scope::Topic(name) => Vec::from_iter(image.topic_by_name(name)),
-            // A lookup is slower than a step of a scan, so it suits only few topics.
+            // Looking up a topic is slower than visiting it in a scan, so lookups pay off only if
+            // few topics need attention.
             _ if self.topics.len() * 8 < image.topic_count() => self
                 .topics
                 .keys()
                 .filter_map(|id| image.topic_by_id(*id))
                 .collect(),
             Scope::Broker(id) => {
-                return Survey::of(
-                    image,
-                    image.partitions_possibly_on(&[id]),
-                    defaults,
-                    scope,
-                    limit,
-                );
+                let ids = [id];
+                let partitions = image.partitions_possibly_on(&ids);
+                return Survey::of(image, partitions, defaults, scope, limit);
             }
             Scope::Cluster => {
                 return Survey::of(image, image.partitions_not_whole(), defaults, scope, limit);
             }
         };
+
         let partitions = topics.into_iter().flat_map(TopicRef::found_partitions);
         Survey::of(image, partitions, defaults, scope, limit)
     }
@@ -129,6 +141,7 @@ impl Counts {
             .get_or_init(|| self.survey(Scope::Cluster, LISTED_MAX))
     }
 
+    /// The number of partitions in this condition.
     pub const fn of(&self, condition: Condition) -> usize {
         self.total[condition as usize]
     }
@@ -137,8 +150,10 @@ impl Counts {
         self.default_min_isr.of_topic(&self.image, topic)
     }
 
-    /// Makes these the counts of `image`.
+    /// Updates the counts to those of `image`.
     pub fn update(&mut self, image: &Image, default_min_isr: Defaults) {
+        // A change of the default min ISR or of the racks can affect every topic, so all are
+        // counted again.
         let layout = Layout::new(image);
         if default_min_isr != self.default_min_isr
             || !layout.is_alike(&self.layout, self.brokers.keys())
@@ -150,32 +165,56 @@ impl Counts {
                 layout,
                 ..Self::default()
             };
-            return self.count(image.topics_unordered(), 1);
+            self.count_topics(image.topics_unordered(), ADD);
+            return;
         }
-        let before = std::mem::replace(&mut self.image, image.clone());
+
+        let old_image = std::mem::replace(&mut self.image, image.clone());
         self.layout = layout;
-        let diff = before.diff_unordered(image);
-        let keys = diff.configs.iter().map(|change| change.key);
-        let configured = keys.filter(|it| it.kind == configs::TOPIC);
-        let mut whole: BTreeSet<&str> = configured.map(|it| it.name).collect();
+        let diff = old_image.diff_unordered(image);
         self.matches.update(&diff);
-        let names = diff.topics.iter().map(|change| change.name);
-        let names = Vec::from_iter(names.chain(whole.iter().copied()));
-        self.forget_survey_of(&before, &names);
+
+        // A topic's configs apply to all of its partitions, so a change of them needs a full
+        // recount of the topic.
+        let mut topics_to_recount: BTreeSet<&str> = diff
+            .configs
+            .iter()
+            .map(|change| change.key)
+            .filter(|key| key.kind == configs::TOPIC)
+            .map(|key| key.name)
+            .collect();
+
+        // The cached survey is stale if a changed topic needs attention before or after the change,
+        // so this check is repeated below.
+        let changed_topics = diff.topics.iter().map(|change| change.name);
+        let changed_topics =
+            Vec::from_iter(changed_topics.chain(topics_to_recount.iter().copied()));
+        self.invalidate_survey_for(&old_image, &changed_topics);
         if !diff.brokers.is_empty() {
             self.survey.take();
         }
+
         let mut loads = Loads::from_iter(std::mem::take(&mut self.brokers));
         for change in &diff.topics {
-            if whole.contains(change.name) || !self.recount_partitions(change, &mut loads) {
-                whole.insert(change.name);
+            if topics_to_recount.contains(change.name) {
+                continue;
+            }
+            let is_counted = self.recount_changed_partitions(change, &mut loads);
+            if !is_counted {
+                topics_to_recount.insert(change.name);
             }
         }
         self.brokers = loads.into_iter().collect();
-        for (image, sign) in [(&before, -1), (image, 1)] {
-            self.count(whole.iter().filter_map(|it| image.topic_by_name(it)), sign);
+
+        for (image, sign) in [(&old_image, SUBTRACT), (image, ADD)] {
+            let topics = topics_to_recount
+                .iter()
+                .filter_map(|name| image.topic_by_name(name));
+            self.count_topics(topics, sign);
         }
-        self.forget_survey_of(image, &names);
+        self.invalidate_survey_for(image, &changed_topics);
+
+        // Without their empty entries, updated counts equal those of a fresh count.
         self.weaknesses.retain(|_, topics| !topics.is_empty());
         self.brokers.retain(|_, load| {
             load.by_directory.retain(|_, replicas| *replicas > 0);
@@ -183,66 +222,86 @@ impl Counts {
         });
     }
 
-    /// The survey has only the topics that need attention.
-    fn forget_survey_of(&mut self, image: &Image, changed: &[&str]) {
+    /// Drops the cached survey if one of the `changed` topics needs attention. Other topics are not
+    /// in the survey.
+    fn invalidate_survey_for(&mut self, image: &Image, changed: &[&str]) {
         let mut topics = changed.iter().filter_map(|name| image.topic_by_name(name));
         if self.survey.get().is_some() && topics.any(|topic| self.of_topic(topic).is_some()) {
             self.survey.take();
         }
     }
 
-    /// Counts only the changed partitions of a topic, unless its weaknesses can have changed too.
-    fn recount_partitions(&mut self, change: &TopicChange<'_>, loads: &mut Loads) -> bool {
-        let Some(topic) = (change.after).filter(|_| change.kind() == TopicChangeKind::Changed)
-        else {
+    /// Recounts only the changed partitions of a topic. Returns false, and counts nothing, if the
+    /// topic's weaknesses can have changed too.
+    fn recount_changed_partitions(&mut self, change: &TopicChange<'_>, loads: &mut Loads) -> bool {
+        let Some(topic) = change.after else {
             return false;
         };
+        if change.kind() != TopicChangeKind::Changed {
+            return false;
+        }
+
         let min_isr = self.default_min_isr.with_config(topic.config());
-        let minimum = |it: Partition<'_>| min_isr.known_on_leader(it.leader());
-        let is_alike = |(old, new): (Partition<'_>, Partition<'_>)| {
+        let min_isr_of = |partition: Partition<'_>| min_isr.known_on_leader(partition.leader());
+        let keeps_layout = |(old, new): (Partition<'_>, Partition<'_>)| {
             old.replicas().iter().eq(new.replicas())
                 && old.directories() == new.directories()
-                && (old.reassigning(), minimum(old)) == (new.reassigning(), minimum(new))
+                && old.reassigning() == new.reassigning()
+                && min_isr_of(old) == min_isr_of(new)
         };
-        let pairs = change.partitions.iter().map(|it| it.before.zip(it.after));
-        if !pairs.clone().all(|it| it.is_some_and(is_alike)) {
+        let old_and_new = change
+            .partitions
+            .iter()
+            .map(|partition| partition.before.zip(partition.after));
+        if !old_and_new
+            .clone()
+            .all(|pair| pair.is_some_and(keeps_layout))
+        {
             return false;
         }
-        let own = self.topics.entry(topic.id()).or_default();
-        for (old, new) in pairs.flatten() {
-            for (state, sign) in [(old, -1), (new, 1)] {
-                count_conditions(state, min_isr, [own, &mut self.total], sign);
-                count_state(state, loads, sign);
+
+        let topic_counts = self.topics.entry(topic.id()).or_default();
+        for (old, new) in old_and_new.flatten() {
+            for (state, sign) in [(old, SUBTRACT), (new, ADD)] {
+                count_conditions(state, min_isr, topic_counts, &mut self.total, sign);
+                count_leader_and_isr(state, loads, sign);
             }
         }
-        if *own == ByCondition::default() {
+        if *topic_counts == ByCondition::default() {
             self.topics.swap_remove(&topic.id());
         }
         true
     }
 
-    /// Adds topics (`sign` 1) or removes them (-1).
-    fn count<'a>(&mut self, topics: impl Iterator<Item = TopicRef<'a>>, sign: isize) {
+    /// Adds whole topics to the counts or subtracts them. `sign` is [`ADD`] or [`SUBTRACT`].
+    fn count_topics<'a>(&mut self, topics: impl Iterator<Item = TopicRef<'a>>, sign: isize) {
         let mut loads = Loads::from_iter(std::mem::take(&mut self.brokers));
-        let (mut shapes, mut topics) = (Shapes::default(), topics.peekable());
+        let mut shapes = Shapes::default();
+
+        let mut topics = topics.peekable();
         while let Some(topic) = topics.next() {
             self.count_topic(topic, &mut shapes, sign);
+
+            // The brokers' loads are updated once for each shape, not once for each partition.
             if shapes.len() >= SHAPES_MAX || topics.peek().is_none() {
                 for (_, Shape { state, times, .. }) in shapes.drain(..) {
                     count_replicas(state, &mut loads, times);
-                    count_state(state, &mut loads, times);
+                    count_leader_and_isr(state, &mut loads, times);
                 }
             }
         }
+
         self.brokers = loads.into_iter().collect();
     }
 
+    /// Counts the conditions and weaknesses of one topic, and collects its partitions in `shapes`.
     fn count_topic<'a>(&mut self, topic: TopicRef<'a>, shapes: &mut Shapes<'a>, sign: isize) {
         let min_isr = self.default_min_isr.with_config(topic.config());
-        let mut own = ByCondition::default();
+        let mut topic_counts = ByCondition::default();
         let mut weaknesses = self.layout.of_settings(topic);
+
         for (_, state) in topic.partitions() {
-            count_conditions(state, min_isr, [&mut own, &mut self.total], sign);
+            count_conditions(state, min_isr, &mut topic_counts, &mut self.total, sign);
             let shape = shapes
                 .entry((state.shape(), min_isr.own))
                 .or_insert_with(|| Shape {
@@ -253,81 +312,94 @@ impl Counts {
             shape.times += sign;
             weaknesses.merge(&shape.weaknesses);
         }
-        for weakness in weaknesses.found {
+
+        for weakness in weaknesses.kinds {
             let topics = self.weaknesses.entry(weakness).or_default();
-            match sign < 0 {
-                true => topics.remove(topic.name()),
-                false => topics.insert(topic.shared_name()),
-            };
+            if sign < 0 {
+                topics.remove(topic.name());
+            } else {
+                topics.insert(topic.shared_name());
+            }
         }
+
         if sign < 0 {
             self.topics.swap_remove(&topic.id());
-        } else if own != ByCondition::default() {
-            self.topics.insert(topic.id(), own);
+        } else if topic_counts != ByCondition::default() {
+            self.topics.insert(topic.id(), topic_counts);
         }
     }
 }
 
-/// Partitions that are alike. The counts read only the first of them.
+/// A group of partitions that differ at most in their epochs, so that one stands for all.
 struct Shape<'a> {
+    /// The first partition of the group.
     state: Partition<'a>,
+    /// The number of partitions in the group. It is negative if they are being subtracted.
     times: isize,
     weaknesses: Weaknesses,
 }
 
-/// By [`Partition::shape`] and the topic's own `min.insync.replicas`.
+/// Groups of partitions, by [`Partition::shape`] and the topic's own `min.insync.replicas`.
 type Shapes<'a> = IndexMap<([u32; 4], Option<usize>), Shape<'a>, FixedState>;
 
-/// By broker. Each replica is a lookup.
+/// The loads by broker id during a count. This is a hash map because each replica needs a lookup.
 type Loads = IndexMap<i32, Load, FixedState>;
 
-const fn step(count: &mut usize, times: isize) {
+const fn add_signed(count: &mut usize, times: isize) {
     *count = count.saturating_add_signed(times);
 }
 
-/// Adds the replicas of a partition so many times. A negative number removes them.
+/// Adds the partition's replicas to the loads `times` times. A negative number subtracts them.
 fn count_replicas(partition: Partition<'_>, loads: &mut Loads, times: isize) {
     let replicas = partition.replicas().iter().zip(partition.directories());
-    for (at, (broker, directory)) in replicas.enumerate() {
+    for (position, (broker, directory)) in replicas.enumerate() {
         let load = loads.entry(*broker).or_default();
-        step(
+        add_signed(
             load.by_directory.entry(directory.as_u128()).or_default(),
             times,
         );
-        step(&mut load.preferred, times * isize::from(at == 0));
+        add_signed(&mut load.preferred, times * isize::from(position == 0));
     }
 }
 
+/// For each condition of the partition, adds `times` to the topic's count and to the total.
 fn count_conditions(
     partition: Partition<'_>,
     min_isr: MinIsr<'_>,
-    [own, total]: [&mut ByCondition; 2],
+    topic_counts: &mut ByCondition,
+    total: &mut ByCondition,
     times: isize,
 ) {
     if partition.is_whole() {
         return;
     }
+
     for condition in Condition::ALL {
         if condition.applies(partition, min_isr) {
-            step(&mut own[condition as usize], times);
-            step(&mut total[condition as usize], times);
+            add_signed(&mut topic_counts[condition as usize], times);
+            add_signed(&mut total[condition as usize], times);
         }
     }
 }
 
-/// Like [`count_replicas`], for what depends on the leader and the ISR.
-fn count_state(partition: Partition<'_>, loads: &mut Loads, times: isize) {
-    let (leader, replicas) = (partition.leader(), partition.replicas());
+/// Like [`count_replicas`], for the counts that depend on the leader and the ISR.
+fn count_leader_and_isr(partition: Partition<'_>, loads: &mut Loads, times: isize) {
+    let leader = partition.leader();
+    let replicas = partition.replicas();
     if replicas.contains(&leader) {
-        step(&mut loads.entry(leader).or_default().leaders, times);
+        add_signed(&mut loads.entry(leader).or_default().leaders, times);
     }
+
     for id in replicas.iter().filter(|id| !partition.isr().contains(id)) {
-        step(&mut loads.entry(*id).or_default().out_of_sync, times);
+        add_signed(&mut loads.entry(*id).or_default().out_of_sync, times);
     }
-    if let Some(first) = replicas.first().filter(|it| **it != leader && leader >= 0)
-        && partition.isr().contains(first)
+
+    if let Some(preferred) = replicas.first()
+        && *preferred != leader
+        && leader >= 0
+        && partition.isr().contains(preferred)
     {
-        step(&mut loads.entry(*first).or_default().displaced, times);
+        add_signed(&mut loads.entry(*preferred).or_default().displaced, times);
     }
 }
 

@@ -4,29 +4,36 @@ use kraftd_core::image::TopicSet;
 use kraftd_core::node::Published;
 use kraftd_core::types::report::TopicDigest;
 
+/// Tracks the digest of the topic ids in a node's published images.
 #[derive(Default)]
 pub struct Digester {
     last: Option<(TopicSet, TopicDigest)>,
 }
 
 impl Digester {
-    /// A topic that came and went between two calls begins a new range, too.
+    /// Updates the digest for a published image, and returns the latest digest. Any change of the
+    /// topic set begins a new offset range, even a topic that came and went between two calls.
     pub fn follow(&mut self, published: &Published) -> Option<TopicDigest> {
-        let (image, end) = (&published.image, published.end);
-        match &mut self.last {
-            _ if !published.is_current || published.has_open_transaction => {}
-            Some((topics, digest)) if topics.is_same(&image.topic_set()) => digest.to = end,
-            last => {
-                *last = Some((
-                    image.topic_set(),
-                    TopicDigest {
-                        sum: image.topic_id_sum(),
-                        from: end,
-                        to: end,
-                    },
-                ))
-            }
+        if published.is_current && !published.has_open_transaction {
+            self.advance(published);
         }
         self.last.as_ref().map(|(_, digest)| *digest)
+    }
+
+    fn advance(&mut self, published: &Published) {
+        let image = &published.image;
+        if let Some((topics, digest)) = &mut self.last
+            && topics.is_same(&image.topic_set())
+        {
+            digest.to = published.end;
+            return;
+        }
+
+        let digest = TopicDigest {
+            sum: image.topic_id_sum(),
+            from: published.end,
+            to: published.end,
+        };
+        self.last = Some((image.topic_set(), digest));
     }
 }

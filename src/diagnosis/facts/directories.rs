@@ -8,10 +8,11 @@ use kraftd_core::types::{Offset, Timestamp, Uuid};
 
 use super::baseline::Baseline;
 
-/// The longest start of a broker. It can report the directory of a replica before it registers.
-const START_MS: i64 = 3_600_000;
-/// A registration can shortly precede the records that take the broker's partitions offline.
-const FENCING_MS: i64 = 30_000;
+/// The longest time that a broker's start is assumed to take. A starting broker can report the
+/// directory of a replica before it registers.
+const BROKER_START_MS_MAX: i64 = 3_600_000;
+/// By how long a registration can precede the records that take the broker's partitions offline.
+const FENCING_DELAY_MS_MAX: i64 = 30_000;
 
 /// The only replica of an offline partition has got another directory id.
 #[derive(Clone, Copy, Debug)]
@@ -23,9 +24,9 @@ pub(crate) struct DirectoryChange {
 
 impl DirectoryChange {
     /// Whether a registration at this time belongs to the outage that the change has ended.
-    fn is_near(self, registered_at: Timestamp) -> bool {
-        let earliest = self.offline_since.0.saturating_sub(FENCING_MS);
-        let latest = self.time.0.saturating_add(START_MS);
+    fn is_in_outage(self, registered_at: Timestamp) -> bool {
+        let earliest = self.offline_since.0.saturating_sub(FENCING_DELAY_MS_MAX);
+        let latest = self.time.0.saturating_add(BROKER_START_MS_MAX);
         (earliest..latest).contains(&registered_at.0)
     }
 }
@@ -45,7 +46,7 @@ struct FirstRegistration {
     offset: Offset,
     time: Timestamp,
     directories: Vec<Uuid>,
-    /// Whether the history has unregistered the broker before.
+    /// Whether the history has an earlier unregistration of the broker.
     follows_removal: bool,
 }
 
@@ -57,17 +58,18 @@ pub(super) struct DirectoryHistory {
     first_registration: Option<Box<FirstRegistration>>,
     has_failed_directory: bool,
     was_unregistered: bool,
-    /// The last registration that lacked a directory.
+    /// The time of the last registration that lacked a directory.
     lost_at: Option<Timestamp>,
 }
 
-/// A registration without any directory says nothing about them.
+/// Whether `registered` lacks one of the `previous` directories. A registration without any
+/// directory says nothing about them.
 fn lacks_one_of(previous: &[Uuid], registered: &[Uuid]) -> bool {
     !registered.is_empty() && previous.iter().any(|id| !registered.contains(id))
 }
 
 impl DirectoryHistory {
-    /// For a history from offset 0, before which the broker had no directory.
+    /// Notes that the history starts at offset 0, before which the broker had no directory.
     pub(super) fn begin_at_log_start(&mut self) {
         self.registered.get_or_insert_default();
     }
@@ -98,19 +100,19 @@ impl DirectoryHistory {
         }
     }
 
-    /// Whether `broker` has lost a directory in the outage of a changed replica.
+    /// The evidence that `broker` has lost a log directory in the outage that `change` has ended.
     pub(super) fn loss_near(
         &self,
         broker: i32,
         change: DirectoryChange,
         baseline: Option<&Baseline>,
     ) -> Option<DirectoryLoss> {
-        if self.lost_at.is_some_and(|time| change.is_near(time)) {
+        if self.lost_at.is_some_and(|time| change.is_in_outage(time)) {
             return Some(DirectoryLoss::Observed);
         }
 
         let first = self.first_registration.as_ref()?;
-        if !change.is_near(first.time) {
+        if !change.is_in_outage(first.time) {
             return None;
         }
 

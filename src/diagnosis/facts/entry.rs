@@ -1,4 +1,5 @@
-//! The entry of one broker in a controller's report. Each fact writes and reads its own part.
+//! Writes and reads the entry of one broker in a controller's report. Each kind of fact has its own
+//! part of the entry.
 
 use kraftd_common::reason::{CallStep, FailedCall, Reason, Right};
 use kraftd_core::records::readings::{Coverage, Gap, Part, Readings, Row};
@@ -10,34 +11,42 @@ pub(super) const OLD_GAPS_MAX: usize = 10;
 /// How releases up to 0.5.0 report [`Reason::NotAsked`].
 const OLD_NOT_ASKED: &str = "not queried";
 
-/// The entry of one broker, while its facts write themselves.
-pub(super) struct Outgoing<'a> {
-    pub(super) all: &'a mut Readings,
+/// Writes the facts of one broker into the report.
+pub(super) struct EntryWriter<'a> {
+    /// The whole report, which has the lists that all brokers share.
+    pub(super) readings: &'a mut Readings,
     pub(super) coverage: Coverage,
-    pub(super) id: i32,
+    pub(super) broker: i32,
     /// The report has no space for the lists of this broker.
     pub(super) is_cut: bool,
+    /// The report has no space for some volumes of this broker.
     pub(super) lacks_disks: bool,
 }
 
-impl Outgoing<'_> {
-    /// Notes the type of a gap, and returns the clause that release 0.5.0 reads.
-    pub(super) fn gap(&mut self, name: &str, gap: Option<&Reason>) -> String {
+impl EntryWriter<'_> {
+    /// Writes the typed reason of a gap, and returns it as the clause that release 0.5.0 reads.
+    pub(super) fn write_gap(&mut self, name: &str, gap: Option<&Reason>) -> String {
         if gap.is_some() {
-            self.part(name, gap, Vec::new());
+            self.write_part(name, gap, Vec::new());
         }
         clause(gap)
     }
 
-    /// The value of a fact and its gap, as far as the report has space.
-    pub(super) fn fitting<'f, T>(&self, fact: &'f Fact<T>) -> (Option<&'f T>, Option<&'f Reason>) {
-        match self.is_cut {
-            true => (None, Some(&Reason::Cut)),
-            false => (fact.value(), fact.gap()),
+    /// The value of a fact and its gap. If the report has no space for this broker, there is no
+    /// value and the gap says so.
+    pub(super) fn value_and_gap<'f, T>(
+        &self,
+        fact: &'f Fact<T>,
+    ) -> (Option<&'f T>, Option<&'f Reason>) {
+        if self.is_cut {
+            (None, Some(&Reason::Cut))
+        } else {
+            (fact.value(), fact.gap())
         }
     }
 
-    pub(super) fn part(&mut self, name: &str, gap: Option<&Reason>, rows: Vec<Vec<String>>) {
+    /// Writes the fact `name` as rows of words, with the reason why it is missing or partial.
+    pub(super) fn write_part(&mut self, name: &str, gap: Option<&Reason>, rows: Vec<Vec<String>>) {
         let (gap, detail) = gap.map_or((0, ""), code_of);
         let rows = rows.into_iter().map(|words| Row {
             words,
@@ -63,21 +72,23 @@ pub(super) fn add_old_gap(gaps: &mut Vec<Gap>, broker: i32, reason: Option<&Reas
     }));
 }
 
-/// The entry of one broker, while its facts read themselves.
-pub(super) struct Incoming<'a> {
-    pub(super) all: &'a Readings,
+/// Reads the facts of one broker from the report.
+pub(super) struct EntryReader<'a> {
+    /// The whole report, which has the lists that all brokers share.
+    pub(super) readings: &'a Readings,
     pub(super) coverage: &'a Coverage,
-    pub(super) id: i32,
+    pub(super) broker: i32,
 }
 
-impl Incoming<'_> {
-    fn find(&self, name: &str) -> Option<&Part> {
+impl EntryReader<'_> {
+    fn find_part(&self, name: &str) -> Option<&Part> {
         self.coverage.parts.iter().find(|part| part.name == name)
     }
 
-    /// Releases up to 0.5.0 send only the `clause`.
-    pub(super) fn gap(&self, name: &str, clause: &str) -> Option<Reason> {
-        match (self.find(name), clause) {
+    /// Reads why the fact `name` is missing or partial. Releases up to 0.5.0 send only `clause`,
+    /// without a typed reason.
+    pub(super) fn read_gap(&self, name: &str, clause: &str) -> Option<Reason> {
+        match (self.find_part(name), clause) {
             (Some(part), _) => reason_of(part),
             (None, "") => None,
             (None, OLD_NOT_ASKED) => Some(Reason::NotAsked),
@@ -85,25 +96,33 @@ impl Incoming<'_> {
         }
     }
 
-    /// A fact of [`Outgoing::part`]. A row that `parse` refuses makes the fact partial.
-    pub(super) fn part<T>(&self, name: &str, parse: fn(&[String]) -> Option<T>) -> Fact<Vec<T>> {
-        let Some(part) = self.find(name) else {
+    /// Reads a fact that [`EntryWriter::write_part`] wrote. A row that `parse` rejects makes the
+    /// fact partial.
+    pub(super) fn read_part<T>(
+        &self,
+        name: &str,
+        parse: fn(&[String]) -> Option<T>,
+    ) -> Fact<Vec<T>> {
+        let Some(part) = self.find_part(name) else {
             return Fact::Missing(Reason::Unsupported);
         };
+
         let items = Vec::from_iter(part.rows.iter().filter_map(|row| parse(&row.words)));
-        let is_whole = items.len() == part.rows.len();
-        match reason_of(part).or_else(|| (!is_whole).then_some(Reason::Cut)) {
+        let has_rejected_row = items.len() != part.rows.len();
+        let gap = reason_of(part).or_else(|| has_rejected_row.then_some(Reason::Cut));
+        match gap {
             Some(why) if items.is_empty() => Fact::Missing(why),
             gap => Fact::new(items, gap),
         }
     }
 }
 
+/// The reason of a gap as text, or an empty string without a gap.
 pub(super) fn clause(gap: Option<&Reason>) -> String {
     gap.map(Reason::to_string).unwrap_or_default()
 }
 
-/// The numbers are part of the report's format.
+/// The code and the detail with which the report stores a reason. The codes are part of its format.
 fn code_of(reason: &Reason) -> (i8, &str) {
     match reason {
         Reason::NotAsked => (1, ""),
@@ -118,10 +137,12 @@ fn code_of(reason: &Reason) -> (i8, &str) {
     }
 }
 
-/// The report leaves out the address of a failed call, so that brokers can share an entry.
+/// Every reason that a report can express, with this `detail`. The report leaves out the address of
+/// a failed call, so that brokers can share an entry.
 pub(super) fn all_reasons(detail: &str) -> impl Iterator<Item = Reason> {
     use CallStep::{Connect, Identity, Login, Name, Request, Tls};
-    let rights = [
+
+    let permissions = [
         Right::DescribeCluster,
         Right::DescribeConfigs,
         Right::DescribeTopics,
@@ -145,20 +166,22 @@ pub(super) fn all_reasons(detail: &str) -> impl Iterator<Item = Reason> {
         Reason::NoListener(detail.to_owned()),
         Reason::Other(detail.to_owned()),
     ];
-    let typed = others.into_iter().chain(rights.map(Reason::Denied));
-    typed.chain(calls.map(Reason::Failed))
+
+    let without_calls = others.into_iter().chain(permissions.map(Reason::Denied));
+    without_calls.chain(calls.map(Reason::Failed))
 }
 
+/// Decodes the reason why a part is missing or partial. `None` if the part is complete.
 fn reason_of(part: &Part) -> Option<Reason> {
-    let newer = || {
+    if part.gap == 0 {
+        return None;
+    }
+
+    let has_code = |reason: &Reason| matches!(code_of(reason), (code, _) if code == part.gap);
+    let known_reason = all_reasons(&part.detail).find(has_code);
+    Some(known_reason.unwrap_or_else(|| {
         Reason::Other(
             "a newer release of kraftd reports a reason that this one does not know".to_owned(),
         )
-    };
-    let has_code = |reason: &Reason| matches!(code_of(reason), (code, _) if code == part.gap);
-    (part.gap != 0).then(|| {
-        all_reasons(&part.detail)
-            .find(has_code)
-            .unwrap_or_else(newer)
-    })
+    }))
 }

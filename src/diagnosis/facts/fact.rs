@@ -4,10 +4,11 @@ use std::cmp::Ordering;
 
 use kraftd_common::reason::Reason;
 
+/// A measured value, or the reason why all or some of it is missing.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Fact<T> {
     Known(T),
-    /// The value is true, but lacks a part.
+    /// The value is correct but incomplete, for this reason.
     Partial(T, Reason),
     Missing(Reason),
 }
@@ -25,7 +26,7 @@ impl<T> From<Result<T, Reason>> for Fact<T> {
 }
 
 impl<T> Fact<T> {
-    /// Partial if there is a `gap`.
+    /// A known fact, or a partial one if there is a `gap`.
     pub fn new(value: T, gap: Option<Reason>) -> Self {
         match gap {
             Some(reason) => Self::Partial(value, reason),
@@ -56,27 +57,28 @@ impl<T> Fact<T> {
         }
     }
 
-    /// Takes `other` out of its place if that fact says more.
+    /// Replaces this fact with `other` if `other` is more complete. Resets `other` in either case.
     pub(super) fn take_if_better(&mut self, other: &mut Self) {
         self.improve(std::mem::take(other));
     }
 
-    /// Takes `other` if that fact says more.
+    /// Replaces this fact with `other` if `other` is more complete.
     pub fn improve(&mut self, other: Self) {
-        let worth = |fact: &Self| match fact {
+        let completeness = |fact: &Self| match fact {
             Self::Missing(Reason::NotAsked) => 0,
             Self::Missing(_) => 1,
             Self::Partial(..) => 2,
             Self::Known(_) => 3,
         };
-        if worth(&other) > worth(self) {
+        if completeness(&other) > completeness(self) {
             *self = other;
         }
     }
 }
 
 impl<T> Fact<Vec<T>> {
-    /// For items that need a long watch: an empty list does not refute the other one.
+    /// Keeps the longer list, or the more complete one of two equally long lists. This suits items
+    /// that only a long measurement finds, where an empty list does not refute the other one.
     pub(super) fn take_if_longer(&mut self, other: &mut Self) {
         let length = |fact: &Self| fact.value().map_or(0, Vec::len);
         match length(other).cmp(&length(self)) {

@@ -10,20 +10,20 @@ use super::baseline::Baseline;
 use super::layout::INTERNAL;
 use super::since::Since;
 
-/// How many ids of other new topics are kept.
+/// The most ids that are kept of other topics that the history has created.
 const TOPICS_MAX: usize = 10_000;
 
 #[derive(Clone, Debug, Default)]
 struct InternalTopic {
     id: Option<Uuid>,
-    /// The first creation in the history.
+    /// The time of the topic's first creation in the history.
     created_at: Option<Timestamp>,
-    /// Whether that creation followed the deletion of a topic with an unknown name.
+    /// Whether the first creation followed the deletion of a topic with an unknown name.
     may_be_recreated: bool,
     deleted_at: Option<Timestamp>,
 }
 
-/// The past of the topics in [`INTERNAL`].
+/// The creations and deletions of the topics in [`INTERNAL`].
 #[derive(Clone, Debug, Default)]
 pub(super) struct InternalTopics {
     topics: [InternalTopic; INTERNAL.len()],

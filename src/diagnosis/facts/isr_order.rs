@@ -2,30 +2,34 @@
 
 use smallvec::SmallVec;
 
-/// More than any usual partition has replicas.
-const FORMER_MAX: usize = 16;
+/// The most former ISR members that are kept. No usual partition has so many replicas.
+const FORMER_MEMBERS_MAX: usize = 16;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct IsrOrder {
-    /// The ISR, and then its former members, the latest first. Empty if unknown.
+    /// The members of the ISR, and then its former members, the last to leave first. Empty if
+    /// unknown.
     brokers: SmallVec<[i32; 4]>,
-    /// A bit for each position whose broker has left before the preceding one, and not with it.
-    steps: u64,
+    /// One bit for each position in `brokers`. It is set if that broker left the ISR earlier than
+    /// the preceding one, and clear if they are tied.
+    rank_steps: u64,
 }
 
-/// A position without a bit counts as a tie.
+/// The bit of a position in `rank_steps`. Positions from 64 on have none, so they count as ties.
 const fn bit(position: usize) -> u64 {
     if position < 64 { 1 << position } else { 0 }
 }
 
 impl IsrOrder {
     fn from_ranks(ranks: impl Iterator<Item = (i32, u32)>) -> Self {
-        let (mut order, mut previous) = (Self::default(), None);
+        let mut order = Self::default();
+        let mut previous_rank = None;
         for (position, (broker, rank)) in ranks.enumerate() {
             order.brokers.push(broker);
-            if previous.replace(rank).is_some_and(|old| old != rank) {
-                order.steps |= bit(position);
+            if previous_rank.is_some_and(|previous| previous != rank) {
+                order.rank_steps |= bit(position);
             }
+            previous_rank = Some(rank);
         }
         order
     }
@@ -33,7 +37,7 @@ impl IsrOrder {
     fn ranks(&self) -> impl Iterator<Item = (i32, u32)> {
         let brokers = self.brokers.iter().enumerate();
         brokers.scan(0, |rank, (position, broker)| {
-            *rank += u32::from(self.steps & bit(position) != 0);
+            *rank += u32::from(self.rank_steps & bit(position) != 0);
             Some((*broker, *rank))
         })
     }
@@ -42,15 +46,20 @@ impl IsrOrder {
         &self.brokers
     }
 
-    /// Lower for a broker that stayed longer, and equal for brokers that left in one change.
+    /// The broker's rank: lower if it stayed in the ISR longer, and equal for brokers that left in
+    /// one change.
     pub(crate) fn rank(&self, broker: i32) -> Option<u32> {
         self.ranks()
             .find_map(|(id, rank)| (id == broker).then_some(rank))
     }
 
+    /// Records a new ISR. Its members get rank 0, and all other brokers keep their order behind
+    /// them.
     pub(crate) fn set_isr(&mut self, isr: &[i32]) {
         let former = self.ranks().filter(|(id, _)| !isr.contains(id));
-        let former = former.take(FORMER_MAX).map(|(id, rank)| (id, rank + 1));
+        let former = former
+            .take(FORMER_MEMBERS_MAX)
+            .map(|(id, rank)| (id, rank + 1));
         *self = Self::from_ranks(isr.iter().map(|id| (*id, 0)).chain(former));
     }
 

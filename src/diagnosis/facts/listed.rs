@@ -12,10 +12,10 @@ use smallvec::SmallVec;
 use crate::applications::CoordinatorTopic;
 use crate::json_stream::Json;
 
-/// The length of lists, unless all entries are requested.
+/// The most entries in a list, unless the user asks for all of them.
 pub(crate) const LISTED_MAX: usize = 100;
 
-/// Written `orders-3`.
+/// A topic name and a partition index, displayed as `orders-3`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionName {
     pub topic: Arc<str>,
@@ -40,33 +40,38 @@ pub fn is_internal(topic: &str) -> bool {
     topic.starts_with("__")
 }
 
+/// Sorts topics by name, with the internal ones last.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct TopicKey {
     is_internal: bool,
     name: Arc<str>,
 }
 
-/// A number of partitions, and the first of them by topic and index. Clones share their memory.
+/// Counts partitions, and lists the first of them by topic name and index. Clones share the list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listed {
     pub count: usize,
     is_cut: bool,
-    /// Internal topics are the first to be cut from the list, so they have their own counts.
-    of_coordinators: [usize; CoordinatorTopic::ALL.len()],
+    /// The number of partitions of each coordinator's topic. Internal topics are the first to be
+    /// cut from the list, so they need their own counts.
+    coordinator_partitions: [usize; CoordinatorTopic::ALL.len()],
     indexes: Arc<BTreeMap<TopicKey, SmallVec<[i32; 4]>>>,
 }
 
 impl Listed {
-    /// Partitions may come in any order: a visit in the order of storage is several times faster
-    /// than one by name.
-    pub fn add(&mut self, limit: usize, found: FoundPartition<'_>) {
+    /// Counts a partition, and lists it if it is among the first `limit`. Partitions may come in
+    /// any order, because a scan in the image's order is several times faster than one by name.
+    pub fn add(&mut self, limit: usize, partition: FoundPartition<'_>) {
         self.count += 1;
         self.is_cut = self.count > limit;
-        let (name, index) = (found.topic.name(), found.index.0);
+
+        let name = partition.topic.name();
+        let index = partition.index.0;
         if let Some(topic) = CoordinatorTopic::named(name) {
-            self.of_coordinators[topic as usize] += 1;
+            self.coordinator_partitions[topic as usize] += 1;
         }
 
+        // A full list takes no partition that sorts after its last entry.
         let is_left_out = self.is_cut
             && self.indexes.last_key_value().is_none_or(|(last, indexes)| {
                 (last.is_internal, &*last.name, indexes.last())
@@ -75,14 +80,19 @@ impl Listed {
         if is_left_out {
             return;
         }
+
         let topics = Arc::make_mut(&mut self.indexes);
         let key = TopicKey {
             is_internal: is_internal(name),
-            name: found.topic.shared_name(),
+            name: partition.topic.shared_name(),
         };
         let indexes = topics.entry(key).or_default();
-        indexes.insert(indexes.partition_point(|known| *known < index), index);
-        if let Some(mut last) = topics.last_entry().filter(|_| self.is_cut) {
+        indexes.insert(indexes.partition_point(|listed| *listed < index), index);
+
+        // In a full list, the new entry displaces the last one.
+        if self.is_cut
+            && let Some(mut last) = topics.last_entry()
+        {
             last.get_mut().pop();
             if last.get().is_empty() {
                 last.remove();
@@ -124,7 +134,9 @@ impl Listed {
     pub(crate) fn coordinator_topics(
         &self,
     ) -> impl Iterator<Item = (CoordinatorTopic, usize)> + use<> {
-        let counts = CoordinatorTopic::ALL.into_iter().zip(self.of_coordinators);
+        let counts = CoordinatorTopic::ALL
+            .into_iter()
+            .zip(self.coordinator_partitions);
         counts.filter(|(_, partitions)| *partitions > 0)
     }
 
@@ -137,6 +149,7 @@ impl Listed {
     }
 }
 
+/// The names of the listed partitions as a JSON array.
 pub(crate) fn names(listed: &Listed) -> Json<'_> {
     Json::array(listed.names().map(|name| name.to_string()))
 }

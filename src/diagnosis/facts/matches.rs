@@ -1,4 +1,4 @@
-//! Which patterns of a setting match no topic. An update reads only the new topics.
+//! Finds the topic patterns in a config that match no topic. An update reads only the new topics.
 
 use std::sync::{Arc, OnceLock};
 
@@ -6,14 +6,15 @@ use kraftd_core::image::diff::Diff;
 use kraftd_core::image::{Image, TopicRef, configs};
 use kraftd_core::keys;
 
-/// A valid pattern, with one of the topics that it matches.
+/// A valid topic pattern, with one of the topics that it matches, if there is any.
 #[derive(Clone, Debug, PartialEq)]
-struct Match {
+struct PatternMatch {
     pattern: String,
     topic: Option<Arc<str>>,
 }
 
-impl Match {
+impl PatternMatch {
+    /// Searches `topics` for the first match. `None` if the pattern is invalid.
     fn find<'a>(pattern: String, mut topics: impl Iterator<Item = TopicRef<'a>>) -> Option<Self> {
         let compiled = keys::pattern::whole(&pattern).ok()?;
         let topic = topics.find(|topic| compiled.is_match(topic.name()));
@@ -24,45 +25,59 @@ impl Match {
     }
 }
 
-/// The first setting that was asked for, with its matches.
+/// Caches the first list of patterns that was asked for, with a matching topic for each pattern.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Matches(OnceLock<(String, Vec<Match>)>);
+pub(crate) struct Matches(OnceLock<(String, Vec<PatternMatch>)>);
 
 impl Matches {
-    /// `image` is that of the last update.
+    /// The valid patterns in the list `setting` that match no topic. `image` must be the image of
+    /// the last update.
     pub(crate) fn unused(&self, image: &Image, setting: &str) -> Vec<String> {
         let search = || {
             let patterns = keys::split_list(setting).into_iter();
-            Vec::from_iter(patterns.filter_map(|text| Match::find(text, image.topics_unordered())))
+            Vec::from_iter(
+                patterns.filter_map(|text| PatternMatch::find(text, image.topics_unordered())),
+            )
         };
-        let (known, matches) = self.0.get_or_init(|| (setting.to_owned(), search()));
-        let matches = if known == setting { matches } else { &search() };
-        let unused = matches.iter().filter(|found| found.topic.is_none());
-        unused.map(|found| found.pattern.clone()).collect()
+        let (cached_setting, cached) = self.0.get_or_init(|| (setting.to_owned(), search()));
+        let matches = if cached_setting == setting {
+            cached
+        } else {
+            &search()
+        };
+
+        let unmatched = matches.iter().filter(|entry| entry.topic.is_none());
+        unmatched.map(|entry| entry.pattern.clone()).collect()
     }
 
     pub(super) fn update(&mut self, diff: &Diff<'_>) {
         let Some((_, matches)) = self.0.get_mut() else {
             return;
         };
-        let deleted = diff.topics.iter().filter(|change| change.after.is_none());
-        let is_example = |name| {
+
+        // The cache is dropped if a pattern has lost its matching topic, or if a change of a broker
+        // config may have replaced the patterns.
+        let is_matched_topic = |name| {
             matches
                 .iter()
-                .any(|found| found.topic.as_deref() == Some(name))
+                .any(|entry| entry.topic.as_deref() == Some(name))
         };
-        if deleted.map(|change| change.name).any(is_example)
+        let deleted = diff.topics.iter().filter(|change| change.after.is_none());
+        if deleted.map(|change| change.name).any(is_matched_topic)
             || (diff.configs.iter()).any(|change| change.key.kind == configs::BROKER)
         {
             self.0.take();
             return;
         }
+
         let created = diff.topics.iter().filter(|change| change.before.is_none());
         let created = Vec::from_iter(created.filter_map(|change| change.after));
-        let unused = matches.iter_mut().filter(|found| found.topic.is_none());
-        for old in unused.filter(|_| !created.is_empty()) {
-            let new = Match::find(old.pattern.clone(), created.iter().copied());
-            old.topic = new.and_then(|found| found.topic);
+        if created.is_empty() {
+            return;
+        }
+        for unmatched in matches.iter_mut().filter(|entry| entry.topic.is_none()) {
+            let retried = PatternMatch::find(unmatched.pattern.clone(), created.iter().copied());
+            unmatched.topic = retried.and_then(|entry| entry.topic);
         }
     }
 }

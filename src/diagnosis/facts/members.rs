@@ -1,4 +1,5 @@
-//! Combines the views: who leads, which nodes belong to the quorum, and what is known of each.
+//! Combines the controllers' views of the quorum: who leads, which nodes belong to the quorum, and
+//! what is known of each.
 
 use std::collections::BTreeSet;
 
@@ -11,123 +12,158 @@ use kraftd_core::types::{Epoch, NodeId, Offset, Timestamp, Uuid, majority};
 
 use super::phase::NodePhase;
 use super::quorum::{Member, QuorumView};
-use super::voter::{Answer, VoterFacts, Way, address_of};
+use super::voter::{Answer, Implementation, VoterFacts, Way, address_of};
 
+/// The quorum, as the answers of all queried controllers show it together.
 pub struct Quorum<'a> {
     pub answers: &'a [Answer],
     /// The cluster id of the first controller that reported one.
     pub cluster_id: Option<&'a str>,
-    /// The views of this cluster, most current first: the leader, then by epoch and offset.
+    /// The views of the controllers of this cluster, the most current first: the leader's, and then
+    /// by epoch and high watermark.
     pub views: Vec<(&'a HostPort, &'a VoterFacts)>,
     /// The most current voter set; empty if no node reports one.
     pub voters: &'a [VoterView],
-    /// Voters, registered controllers and responding ones, by id.
+    /// All voters, registered controllers and responding controllers, sorted by id.
     pub members: Vec<Controller<'a>>,
-    /// As the leader lists them: brokers, too.
+    /// The observers that the leader lists, which include the brokers.
     pub observers: Vec<Member>,
-    /// Nodes respond at given addresses, but none at an advertised one, as behind a port-forward.
-    /// Then a missing response says nothing about a node.
+    /// Whether nodes respond at the addresses that the user gave, but none at an advertised
+    /// address, as behind a port-forward. A missing response then says nothing about a node.
     pub is_outside: bool,
 }
 
+/// What is known of one controller, from its own answer and from those of the others.
 pub struct Controller<'a> {
     pub id: NodeId,
     pub voter: Option<&'a VoterView>,
-    /// From the voter set, or else from its registration.
+    /// The controller's address from the voter set, or else from its registration.
     pub address: Option<HostPort>,
-    /// Why it did not respond at `address`.
+    /// Why the controller did not respond at `address`.
     pub error: Option<String>,
-    /// The result at `address`.
+    /// The result of the query at `address`.
     pub answer: Option<&'a Answer>,
-    /// It may have responded at another address.
+    /// What the controller has reported, at `address` or at another address.
     pub view: Option<&'a VoterFacts>,
+    /// The controller's replication of the metadata log, as the leader reports it.
     pub progress: Option<Member>,
-    /// The time since another controller last had contact with it.
+    /// The time since another controller last had contact with this one.
     pub silent_ms: Option<u64>,
     pub phase: NodePhase,
 }
 
-/// What the leader knows of these replicas.
+/// The lag and the fetch ages of `replicas`, from the DescribeQuorum response of the leader.
 fn progress_of(replicas: &[ReplicaState], quorum: &DescribeQuorumResponse) -> Vec<Member> {
-    let mut all = quorum.voters.iter().chain(&quorum.observers);
-    let Some(leader) = all.find(|it| Some(it.key.id) == quorum.hint.leader) else {
+    let mut all_replicas = quorum.voters.iter().chain(&quorum.observers);
+    let Some(leader) = all_replicas.find(|replica| Some(replica.key.id) == quorum.hint.leader)
+    else {
         return Vec::new();
     };
-    let (end, now) = (Some(Offset(leader.log_end)), Timestamp(leader.last_fetch));
-    Vec::from_iter(
-        replicas
-            .iter()
-            .map(|it| Member::new(&Replica::of(it), end, now)),
-    )
+
+    // The leader reports the time of its response as its own last fetch.
+    let now = Timestamp(leader.last_fetch);
+    let leader_end = Some(Offset(leader.log_end));
+    replicas
+        .iter()
+        .map(|replica| Member::new(&Replica::of(replica), leader_end, now))
+        .collect()
 }
 
 impl<'a> Quorum<'a> {
     pub fn new(answers: &'a [Answer]) -> Self {
-        let views = answers.iter();
-        let views = views.filter_map(|it| Some((&it.address, it.view.as_ref().ok()?)));
-        let mut views: Vec<_> = views.collect();
-        let cluster_id = views.iter().find_map(|(_, it)| it.cluster_id.as_deref());
-        views.retain(|(_, it)| it.cluster_id.is_none() || it.cluster_id.as_deref() == cluster_id);
-        views.sort_by_key(|(_, it)| {
-            std::cmp::Reverse((it.replication.is_some(), it.epoch(), it.high_watermark()))
+        let mut views: Vec<_> = answers
+            .iter()
+            .filter_map(|answer| Some((&answer.address, answer.view.as_ref().ok()?)))
+            .collect();
+        let cluster_id = views
+            .iter()
+            .find_map(|(_, view)| view.cluster_id.as_deref());
+        views.retain(|(_, view)| {
+            view.cluster_id.is_none() || view.cluster_id.as_deref() == cluster_id
         });
-        let all = views.clone();
-        views.sort_by_key(|(_, view)| is_apart(view, &all));
-        let mut sets = views.iter().map(|(_, it)| &it.voters[..]);
+
+        // The most current view comes first. A node that forms a quorum of its own comes last, even
+        // if it leads that quorum. The second sort is stable.
+        views.sort_by_key(|(_, view)| {
+            std::cmp::Reverse((
+                view.replication.is_some(),
+                view.epoch(),
+                view.high_watermark(),
+            ))
+        });
+        let all_views = views.clone();
+        views.sort_by_key(|(_, view)| is_separate_quorum(view, &all_views));
+
+        let mut voter_sets = views.iter().map(|(_, view)| &view.voters[..]);
         let mut quorum = Self {
             answers,
             cluster_id,
-            voters: sets.find(|it| !it.is_empty()).unwrap_or_default(),
+            voters: voter_sets
+                .find(|voters| !voters.is_empty())
+                .unwrap_or_default(),
             is_outside: is_outside(answers, &views),
             views,
             members: Vec::new(),
             observers: Vec::new(),
         };
+
         let mut progress = Vec::new();
-        if let Some(replication) = quorum.leader().and_then(|it| it.replication.as_ref()) {
+        if let Some(replication) = quorum.leader().and_then(|view| view.replication.as_ref()) {
             progress = progress_of(&replication.voters, replication);
             quorum.observers = progress_of(&replication.observers, replication);
             quorum
                 .observers
-                .sort_by_key(|it| (it.key.id, it.fetch_age_ms));
+                .sort_by_key(|observer| (observer.key.id, observer.fetch_age_ms));
             progress.extend(&quorum.observers);
         }
-        let mut ids: BTreeSet<NodeId> = quorum.voters.iter().map(|it| it.key.id).collect();
-        ids.extend(quorum.newest().iter().flat_map(|it| it.registered.keys()));
-        ids.extend(quorum.views.iter().filter_map(|(_, it)| it.id));
-        let members = ids.into_iter().map(|id| quorum.member(id, &progress));
+
+        let mut ids: BTreeSet<NodeId> = quorum.voters.iter().map(|voter| voter.key.id).collect();
+        ids.extend(
+            quorum
+                .newest()
+                .iter()
+                .flat_map(|view| view.registered.keys()),
+        );
+        ids.extend(quorum.views.iter().filter_map(|(_, view)| view.id));
+        let members = ids
+            .into_iter()
+            .map(|id| quorum.describe_controller(id, &progress));
         quorum.members = members.collect();
         quorum
     }
 
-    /// Whether a running node has collected the answers. A node asks only the voters.
+    /// Whether a running node has collected the answers. Unlike a command, a node queries only the
+    /// voters.
     pub fn is_watched(&self) -> bool {
         self.answers
             .iter()
             .any(|answer| matches!(answer.way, Way::Watched(_)))
     }
 
-    /// The views that the kraftd controllers have of themselves.
+    /// The status that each kraftd controller has reported of itself.
     pub fn own_views(&self) -> impl Iterator<Item = &'a LocalStatus> + Clone {
         self.members
             .iter()
             .filter_map(|member| member.view?.own.as_ref())
     }
 
-    /// The leader's report, and what the other controllers add.
+    /// Builds the view of the quorum from the leader's response, and from what the other
+    /// controllers add.
     pub(super) fn report(&self) -> QuorumView {
         let voters = self.voters.iter().map(|voter| {
-            let known = self.members.iter().find(|member| member.id == voter.key.id);
-            known
+            let controller = self.members.iter().find(|member| member.id == voter.key.id);
+            controller
                 .and_then(|member| member.progress)
                 .unwrap_or_else(|| Member::unknown(voter.key.id))
         });
+
         let leader = self.leader();
         let notes = leader.and_then(|view| Some(view.own.as_ref()?.notes.clone()));
-        let refusals = self.own_views().flat_map(|own| &own.report.refusals);
+        let refusals = self.own_views().flat_map(|status| &status.report.refusals);
         let protections = self
             .own_views()
-            .map(|own| (own.key.id, own.report.protections[..].into()));
+            .map(|status| (status.key.id, status.report.protections[..].into()));
+
         QuorumView {
             is_whole: leader.is_some(),
             is_dynamic: self.is_dynamic(),
@@ -143,20 +179,22 @@ impl<'a> Quorum<'a> {
         }
     }
 
-    /// Where the leader has responded directly.
+    /// The address at which the leader has responded. `None` if a broker has forwarded its
+    /// response.
     pub fn leader_address(&self) -> Option<&'a HostPort> {
-        let (address, _) = self.leader().and_then(|_| self.views.first())?;
+        self.leader()?;
+        let (address, _) = self.views.first()?;
         (!self.is_forwarded()).then_some(address)
     }
 
-    /// Whether a broker has passed on the leader's report.
+    /// Whether a broker has forwarded the leader's response.
     pub fn is_forwarded(&self) -> bool {
         self.answers
             .iter()
             .any(|answer| answer.way == Way::Forwarded)
     }
 
-    /// Whether the metadata.version is too low for the controllers to tell the id of the cluster.
+    /// Whether `metadata.version` is too low for the controllers to report the cluster id.
     pub fn hides_cluster_id(&self) -> bool {
         let version = self
             .newest()
@@ -164,96 +202,123 @@ impl<'a> Quorum<'a> {
         version.is_some_and(|version| !version.controller_registration())
     }
 
-    /// Whether the log has the voters (KIP-853); `None` if they are unknown. Only then do voters
-    /// have directory ids.
+    /// Whether the metadata log defines the voters (KIP-853), or `None` if the voters are unknown.
+    /// Only the voters of such a quorum have directory ids.
     pub fn is_dynamic(&self) -> Option<bool> {
         Some(!self.voters.first()?.key.directory.is_nil())
     }
 
     /// Whether a node is a registered broker. Only a kraftd controller reports that.
     pub fn is_broker(&self, id: NodeId) -> Option<bool> {
-        let mut own_views = self.views.iter().filter_map(|(_, view)| view.own.as_ref());
-        let brokers = own_views.find_map(|own| own.report.brokers.as_ref())?;
+        let mut statuses = self.views.iter().filter_map(|(_, view)| view.own.as_ref());
+        let brokers = statuses.find_map(|status| status.report.brokers.as_ref())?;
         Some(brokers.contains(&id))
     }
 
-    /// The most current view.
+    /// The most current of the controllers' views.
     pub fn newest(&self) -> Option<&'a VoterFacts> {
         self.views.first().map(|(_, view)| *view)
     }
 
     /// The view of the leader, if it responded as such.
     pub fn leader(&self) -> Option<&'a VoterFacts> {
-        self.newest().filter(|it| it.replication.is_some())
+        self.newest().filter(|view| view.replication.is_some())
     }
 
-    /// Those that have responded.
+    /// The voters that have responded and run the Java controller.
     pub fn java_voters(&self) -> Vec<NodeId> {
-        let java = self.members.iter().filter(|member| {
-            member
-                .voter
-                .and(member.view)
-                .and_then(VoterFacts::implementation)
-                == Some("Java")
-        });
-        Vec::from_iter(java.map(|member| member.id))
+        let runs_java = |view: &VoterFacts| view.implementation() == Some(Implementation::Java);
+        self.members
+            .iter()
+            .filter(|member| member.voter.is_some() && member.view.is_some_and(runs_java))
+            .map(|member| member.id)
+            .collect()
     }
 
     /// Whether a controller that responds knows this voter to be kraftd.
     pub fn is_known_as_kraftd(&self, id: NodeId) -> bool {
         self.own_views()
-            .any(|own| own.report.kraftd_voters.contains(&id))
+            .any(|status| status.report.kraftd_voters.contains(&id))
     }
 
-    /// The cluster of a node that does not belong to this one.
+    /// The cluster id in `view`, if it differs from the id of this cluster.
     pub fn other_cluster<'v>(&self, view: &'v VoterFacts) -> Option<&'v str> {
-        let id = view.cluster_id.as_deref();
-        id.filter(|_| id != self.cluster_id)
+        let id = view.cluster_id.as_deref()?;
+        (Some(id) != self.cluster_id).then_some(id)
     }
 
+    /// Whether `metadata.version` allows to unregister a controller, or is unknown.
     fn can_unregister(&self) -> bool {
-        let level = self.newest().map(|it| it.level(METADATA_VERSION));
+        let level = self.newest().map(|view| view.level(METADATA_VERSION));
         let version = level.and_then(MetadataVersion::from_level);
         version.is_none_or(MetadataVersion::controller_unregistration)
     }
 
-    fn member(&self, id: NodeId, progress: &[Member]) -> Controller<'a> {
-        let voter = self.voters.iter().find(|it| it.key.id == id);
-        let responded = self.views.iter().find(|(_, it)| it.id == Some(id));
+    /// Why controller `id` has not responded at its address. `answer` is the result of the query
+    /// there.
+    fn error_at_address(&self, id: NodeId, answer: Option<&Answer>) -> Option<String> {
+        let Some(answer) = answer else {
+            // A running node queries only the voters, so it has no answer for other controllers.
+            if self.is_watched() {
+                return None;
+            }
+            return Some("its address on this listener is unknown".to_owned());
+        };
+        let Ok(view) = &answer.view else {
+            return answer.failure().map(|call| call.error.clone());
+        };
+
+        match (self.other_cluster(view), view.id) {
+            (Some(other), _) => Some(format!("a node of cluster {other} responds there")),
+            (_, Some(other)) if other != id => Some(format!("node {other} responds there")),
+            _ => None,
+        }
+    }
+
+    /// Collects what is known of controller `id`. `replicas` are all those that the leader lists.
+    fn describe_controller(&self, id: NodeId, replicas: &[Member]) -> Controller<'a> {
+        let voter = self.voters.iter().find(|voter| voter.key.id == id);
+        let response = self.views.iter().find(|(_, view)| view.id == Some(id));
         let watched = self
             .answers
             .iter()
             .find(|answer| answer.way == Way::Watched(id));
+
         let address = watched
             .map(|answer| answer.address.clone())
             .or_else(|| voter?.endpoint.as_ref().map(address_of))
             .or_else(|| self.newest()?.registered.get(&id).cloned())
-            .or_else(|| responded.map(|it| it.0.clone()));
-        let mut answers = self.answers.iter();
-        let answer =
-            watched.or_else(|| answers.find(|known| Some(&known.address) == address.as_ref()));
-        let error = match answer.map(|it| &it.view) {
-            None if self.is_watched() => None,
-            None => Some("its address on this listener is unknown".to_owned()),
-            Some(Err(_)) => answer
-                .and_then(Answer::failure)
-                .map(|call| call.error.clone()),
-            Some(Ok(view)) => match (self.other_cluster(view), view.id) {
-                (Some(other), _) => Some(format!("a node of cluster {other} responds there")),
-                (_, Some(other)) if other != id => Some(format!("node {other} responds there")),
-                _ => None,
-            },
+            .or_else(|| response.map(|(address, _)| (*address).clone()));
+        let is_at_address = |answer: &&Answer| Some(&answer.address) == address.as_ref();
+        let answer = watched.or_else(|| self.answers.iter().find(is_at_address));
+        let error = self.error_at_address(id, answer);
+
+        // A node may deny the requests that show its id, so a view at its address counts even
+        // without an id.
+        let view = match answer.map(|answer| &answer.view) {
+            Some(Ok(view)) if error.is_none() => Some(view),
+            _ => response.map(|(_, view)| *view),
         };
-        // A node may deny the requests that show its id.
-        let at_address = answer.and_then(|it| it.view.as_ref().ok().filter(|_| error.is_none()));
-        let progress = progress.iter().find(|it| it.key.id == id).copied();
+
         // A former combined node fetches as a broker, and may have to stay a registered controller.
-        let is_absent = voter.is_none() && responded.is_none() && error.is_some();
+        // Its fetches then say nothing about a controller.
+        let is_absent = voter.is_none() && response.is_none() && error.is_some();
         let is_retired = is_absent && !self.is_outside && !self.can_unregister();
-        let progress = progress.filter(|_| !is_retired);
-        let entries = self.views.iter().flat_map(|(_, it)| &it.voters);
-        let silences = entries.filter_map(|it| it.silent_ms.filter(|_| it.key.id == id));
-        let view = at_address.or_else(|| responded.map(|it| it.1));
+        let progress = if is_retired {
+            None
+        } else {
+            replicas
+                .iter()
+                .find(|replica| replica.key.id == id)
+                .copied()
+        };
+
+        let silences_ms = self
+            .views
+            .iter()
+            .flat_map(|(_, view)| &view.voters)
+            .filter(|voter| voter.key.id == id)
+            .filter_map(|voter| voter.silent_ms);
         Controller {
             id,
             voter,
@@ -264,16 +329,17 @@ impl<'a> Quorum<'a> {
             phase: NodePhase::of_controller(answer, view),
             progress,
             silent_ms: progress
-                .and_then(|it| it.fetch_age_ms)
-                .or_else(|| silences.max().map(i64::unsigned_abs)),
+                .and_then(|replica| replica.fetch_age_ms)
+                .or_else(|| silences_ms.max().map(i64::unsigned_abs)),
         }
     }
 
-    /// The role of a member that responded. Java reports none, so its leader has to show it.
+    /// The role of a controller that has responded. The Java controller reports no role, so it is
+    /// inferred from the leader that the controller names.
     pub fn role(&self, member: &Controller<'a>) -> Option<RoleName> {
         let view = member.view?;
         Some(match (&view.own, view.hint.as_ref()?.leader) {
-            (Some(own), _) => own.role.clone(),
+            (Some(status), _) => status.role.clone(),
             _ if view.replication.is_some() => RoleName::Leader,
             (_, None) => RoleName::Unattached,
             (_, Some(id)) if id == member.id => RoleName::Resigned,
@@ -283,73 +349,97 @@ impl<'a> Quorum<'a> {
     }
 }
 
+/// Whether the view is that of a leader from which an observer has fetched.
+fn has_observers(view: &VoterFacts) -> bool {
+    let response = view.replication.as_ref();
+    response.is_some_and(|response| !response.observers.is_empty())
+}
+
+fn voter_ids(view: &VoterFacts) -> BTreeSet<NodeId> {
+    view.voters.iter().map(|voter| voter.key.id).collect()
+}
+
 /// Whether a node is its own only voter beside a larger quorum that works without it. Its epoch
 /// then says nothing, unless it shows the jump of `kraftd recover`.
-fn is_apart(view: &VoterFacts, all: &[(&HostPort, &VoterFacts)]) -> bool {
-    let has_observers =
-        |own: &VoterFacts| own.replication.iter().any(|led| !led.observers.is_empty());
-    // The remedy for a dynamic voter is a new format, so it must not hit the brokers' controller.
+fn is_separate_quorum(view: &VoterFacts, all_views: &[(&HostPort, &VoterFacts)]) -> bool {
+    if view.voters.len() != 1 {
+        return false;
+    }
+
+    // The fix for a dynamic voter is to format it again. That advice must not hit the controller
+    // that the brokers use.
     let is_dynamic = view
         .voters
         .iter()
         .any(|voter| !voter.key.directory.is_nil());
-    let is_used = is_dynamic && has_observers(view);
-    let ids = |own: &VoterFacts| BTreeSet::from_iter(own.voters.iter().map(|voter| voter.key.id));
-    let works = |other: &VoterFacts| {
-        let size = other.voters.len();
-        let agreeing = all
+    let is_used_by_brokers = is_dynamic && has_observers(view);
+
+    let is_working_larger_quorum = |other: &VoterFacts| {
+        let voter_count = other.voters.len();
+        let agreeing = all_views
             .iter()
-            .filter(|(_, third)| ids(third) == ids(other) && third.leader() != view.id);
-        size > 1
-            && (has_observers(other) || !is_used)
-            && (other.replication.is_some() || agreeing.count() >= majority(size))
+            .filter(|(_, third)| voter_ids(third) == voter_ids(other) && third.leader() != view.id);
+        voter_count > 1
+            && (has_observers(other) || !is_used_by_brokers)
+            && (other.replication.is_some() || agreeing.count() >= majority(voter_count))
             && view.epoch() < other.epoch().map(|epoch| Epoch(epoch).least_jump().0)
     };
-    view.voters.len() == 1 && all.iter().any(|(_, other)| works(other))
+    all_views
+        .iter()
+        .any(|(_, other)| is_working_larger_quorum(other))
 }
 
+/// Whether this process cannot reach the controllers at their advertised addresses; see
+/// [`Quorum::is_outside`].
 fn is_outside(answers: &[Answer], views: &[(&HostPort, &VoterFacts)]) -> bool {
     if answers.iter().any(|answer| answer.way == Way::Forwarded) {
         return true;
     }
-    let named = views.iter().flat_map(|(_, view)| view.targets());
-    let advertised = Vec::from_iter(named.filter_map(|(address, id)| id.and(Some(address))));
+
+    // A target without a node id is a bootstrap server, not an advertised address.
+    let targets = views.iter().flat_map(|(_, view)| view.targets());
+    let advertised = Vec::from_iter(targets.filter_map(|(address, id)| id.and(Some(address))));
     let is_given = |address: &HostPort| {
         answers
             .iter()
-            .any(|it| it.way == Way::Given && it.address == *address)
+            .any(|answer| answer.way == Way::Given && answer.address == *address)
     };
-    let mut responding = views.iter().map(|(address, _)| *address);
+
     // A wrong advertised address looks the same, unless other nodes do reach this one.
-    let has_observers =
-        |view: &VoterFacts| view.replication.iter().any(|it| !it.observers.is_empty());
-    let has_others = views
+    let has_other_nodes = views
         .iter()
-        .any(|(_, it)| it.voters.len() > 1 || has_observers(it));
-    let is_other_cluster = answers
+        .any(|(_, view)| view.voters.len() > 1 || has_observers(view));
+    // Any response at an advertised address shows that it is reachable, even one of another
+    // cluster.
+    let reaches_advertised = answers
         .iter()
-        .any(|it| it.view.is_ok() && advertised.contains(&it.address));
-    has_others
-        && !is_other_cluster
+        .any(|answer| answer.view.is_ok() && advertised.contains(&answer.address));
+
+    let mut responding = views.iter().map(|(address, _)| *address);
+    has_other_nodes
+        && !reaches_advertised
         && !advertised.is_empty()
-        && responding.all(|it| is_given(it) && !advertised.contains(it))
+        && responding.all(|address| is_given(address) && !advertised.contains(address))
 }
 
 impl Controller<'_> {
     /// The directory id in the voter set, or else the one that the node reports.
     pub fn directory(&self) -> Option<Uuid> {
-        let own = self.view.and_then(|it| Some(it.own.as_ref()?.key));
+        let self_reported = self.view.and_then(|view| Some(view.own.as_ref()?.key));
         let keys = [
-            self.voter.map(|it| it.key),
-            own,
-            self.progress.map(|it| it.key),
+            self.voter.map(|voter| voter.key),
+            self_reported,
+            self.progress.map(|replica| replica.key),
         ];
         let mut directories = keys.into_iter().flatten().map(|key| key.directory);
-        directories.find(|it| !it.is_nil())
+        directories.find(|directory| !directory.is_nil())
     }
 
+    /// The controller's log end offset as the leader reports it, or else as it reports it itself.
     pub fn log_end(&self) -> Option<i64> {
-        let own = self.view.and_then(|it| Some(it.own.as_ref()?.log_end));
-        self.progress.and_then(|it| it.log_end).or(own)
+        let self_reported = self.view.and_then(|view| Some(view.own.as_ref()?.log_end));
+        self.progress
+            .and_then(|replica| replica.log_end)
+            .or(self_reported)
     }
 }

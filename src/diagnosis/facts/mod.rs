@@ -27,6 +27,7 @@ pub mod phase;
 pub(super) mod producer_ids;
 pub(super) mod progress;
 pub mod quorum;
+mod recent_map;
 pub mod report;
 pub mod series;
 pub mod settings;

@@ -18,22 +18,24 @@ macro_rules! needs {
     ($(is_of_quorum = $is_of_quorum:literal {
         $($need:ident $title:literal $missing:expr;)*
     })*) => {
+        /// A kind of fact that a check needs.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Need { $($($need,)*)* }
 
         impl Need {
             pub const ALL: &[Self] = &[$($(Self::$need,)*)*];
 
-            /// Follows "Not checked:".
+            /// The name of these facts in the list that follows "Not checked:".
             pub const fn title(self) -> &'static str {
                 match self { $($(Self::$need => $title,)*)* }
             }
 
-            /// Such facts need a leader, and all others need metadata.
+            /// Whether these facts need the quorum's leader. All other facts need the metadata.
             const fn is_of_quorum(self) -> bool {
                 match self { $($(Self::$need => $is_of_quorum,)*)* }
             }
 
+            /// The function that says where and why these facts are missing.
             const fn gaps(self) -> fn(&Subject<'_>) -> Missing {
                 match self { $($(Self::$need => $missing,)*)* }
             }
@@ -41,29 +43,29 @@ macro_rules! needs {
     };
 }
 
-// Each row has the function that says where and why its facts are missing.
+// Each row has a need, its title, and the function that says where and why its facts are missing.
 needs! {
     is_of_quorum = false {
         Metadata "partitions" |_| Vec::new();
         Log "the metadata log" log;
-        History "past events" history;
-        AllTopics "hidden topics" all_topics;
-        Moves "reassignments" moves;
-        TopicSettings "topic configs" topic_settings;
+        History "past events" missing_history;
+        AllTopics "hidden topics" missing_topics;
+        Moves "reassignments" missing_reassignments;
+        TopicSettings "topic configs" missing_topic_configs;
     }
     is_of_quorum = true {
         Leader "the quorum" |_| Vec::new();
         Voters "the voters' views" |subject| subject.at_voters(|_| None);
-        OwnViews "voter connections and refused clients" own_views;
+        OwnViews "voter connections and refused clients" missing_local_statuses;
         Storage "the controllers' storage" |subject| subject.at_voters(VoterFacts::storage_gap);
-        VoterSettings "static controller configs" voter_settings;
+        VoterSettings "static controller configs" missing_voter_configs;
     }
     is_of_quorum = false {
         Disks "disks" disks::missing;
         LogEnds "replica progress" replication::missing_log_ends;
         Delays "slow brokers" replication::missing_delays;
         Responses "response times" responses::missing;
-        Samples "sick brokers" samples;
+        Samples "sick brokers" missing_samples;
         Settings "static broker configs" file::missing;
         InForce "effective configs" in_force::missing;
         Entrance "the client listener" entrance::missing;
@@ -74,13 +76,13 @@ needs! {
 }
 
 impl Need {
-    /// Whether such facts come from the controllers, or need their log for a comparison.
+    /// Whether these facts come from the controllers, or are compared with their metadata log.
     pub(crate) const fn is_of_controllers(self) -> bool {
         self.is_of_quorum() || matches!(self, Self::Log | Self::History | Self::InForce)
     }
 
-    /// In an image, a missing fact of this kind looks like a default. So a rule that needs the
-    /// fact can find something that is not true.
+    /// Whether the lack of these facts looks like a default value in the image. A rule that needs
+    /// them could then report something that is not true.
     pub const fn misleads_if_missing(self) -> bool {
         matches!(
             self,
@@ -110,29 +112,31 @@ impl Gap {
     }
 }
 
-/// The changes that an observer sees at the brokers lack their causes.
-fn history(subject: &Subject<'_>) -> Missing {
-    match log(subject) {
-        none if none.is_empty() => because(
-            subject.timeline.start().is_none(),
-            "no older records were read",
-        ),
-        missing => missing,
+/// Why past events are missing. With broker access only, an observer sees changes but not their
+/// causes.
+fn missing_history(subject: &Subject<'_>) -> Missing {
+    let missing_log = log(subject);
+    if !missing_log.is_empty() {
+        return missing_log;
     }
+    because(
+        subject.timeline.start().is_none(),
+        "no older records were read",
+    )
 }
 
-fn all_topics(subject: &Subject<'_>) -> Missing {
+fn missing_topics(subject: &Subject<'_>) -> Missing {
     let view = subject.facts.source.broker_view();
     let may_hide = view.is_some_and(|view| view.why_any_hidden(subject.image()).is_some());
     because(may_hide, "this principal may lack DESCRIBE on some topics")
 }
 
-fn moves(subject: &Subject<'_>) -> Missing {
+fn missing_reassignments(subject: &Subject<'_>) -> Missing {
     let view = subject.facts.source.broker_view();
     everywhere(view.and_then(BrokerView::why_refused).map(Reason::Other))
 }
 
-fn topic_settings(subject: &Subject<'_>) -> Missing {
+fn missing_topic_configs(subject: &Subject<'_>) -> Missing {
     let view = subject.facts.source.broker_view();
     let hidden = view.map_or(0, |view| view.topics_without_settings);
     let topics = count(hidden, "topic");
@@ -142,28 +146,34 @@ fn topic_settings(subject: &Subject<'_>) -> Missing {
     )
 }
 
-fn own_views(subject: &Subject<'_>) -> Missing {
+fn missing_local_statuses(subject: &Subject<'_>) -> Missing {
     subject.at_voters(|view| view.own.is_none().then_some(Reason::Unsupported))
 }
 
-fn voter_settings(subject: &Subject<'_>) -> Missing {
+fn missing_voter_configs(subject: &Subject<'_>) -> Missing {
     subject.at_voters(VoterFacts::settings_gap)
 }
 
-fn samples(subject: &Subject<'_>) -> Missing {
-    let (quorum, image) = (subject.quorum(), subject.image());
+/// Why the samples that detect sick brokers are missing.
+fn missing_samples(subject: &Subject<'_>) -> Missing {
     if !subject.has_followers() {
         return Vec::new();
     }
     if subject.policy().sick_action() == SickBrokerAction::Off {
         return everywhere(Some(Reason::TurnedOff));
     }
-    let is_own_task = quorum.leader.is_none() || quorum.needs_outside_watch(image);
-    let gap = subject.facts.sampling.gap().filter(|_| is_own_task);
+
+    // If the quorum's leader samples the brokers, this process needs no samples of its own.
+    let quorum = subject.quorum();
+    if quorum.leader.is_some() && !quorum.needs_outside_watch(subject.image()) {
+        return Vec::new();
+    }
+    let gap = subject.facts.sampling.gap();
     everywhere(gap.map(|reason| subject.explained(reason)))
 }
 
 impl Subject<'_> {
+    /// All facts that are missing, by kind and reason.
     pub fn gaps(&self) -> Vec<Gap> {
         Vec::from_iter(Need::ALL.iter().flat_map(|&need| {
             let missing = self.missing(need).into_iter();
@@ -180,14 +190,15 @@ impl Subject<'_> {
     }
 
     fn missing(&self, need: Need) -> Missing {
-        match need.is_of_quorum() {
-            true if self.quorum().leader.is_none() => {
-                because(true, "no report from the quorum leader")
+        if need.is_of_quorum() {
+            if self.quorum().leader.is_none() {
+                return because(true, "no report from the quorum leader");
             }
-            false if matches!(self.facts.source.kind, SourceKind::Nothing) => {
-                because(true, "no metadata")
-            }
-            true | false => need.gaps()(self),
+        } else if matches!(self.facts.source.kind, SourceKind::Nothing) {
+            return because(true, "no metadata");
         }
+
+        let find_gaps = need.gaps();
+        find_gaps(self)
     }
 }

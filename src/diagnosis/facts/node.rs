@@ -1,5 +1,6 @@
-//! A running node as the source of facts. The node turns its status and the last answers of the
-//! other voters into what a command gets from its own survey, so both can use the same rules.
+//! A running node as the source of facts. The node converts its status and the last answers of the
+//! other voters into the types that a command gets from its own queries, so both can use the same
+//! rules.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,40 +23,47 @@ use crate::health::{self, Applied};
 pub struct OwnNode {
     pub status: Arc<Status>,
     pub applied: Applied,
-    /// The listeners whose certificate is overdue for a renewal, each with its end.
+    /// The listeners whose certificate is overdue for a renewal, each with the time of its expiry.
     pub expiring: Vec<(String, Timestamp)>,
 }
 
 /// The result of this node's last query of another voter.
 #[derive(Clone, Debug)]
 pub struct Heard {
-    /// The [`leadership`] of this node when it asked.
+    /// The leader and epoch that this node knew when it sent the query.
     pub under: Option<(NodeId, Epoch)>,
     pub view: Result<VoterFacts, Reason>,
     /// How long ago this node last saw the voter down, or saw a new process of it register.
     pub returned_ms: Option<u64>,
 }
 
+/// The leader that this node knows, with its epoch.
 pub fn leadership(status: &Status) -> Option<(NodeId, Epoch)> {
     status.leader.map(|id| (id, status.epoch))
 }
 
-/// What the leader reported last.
+/// The view of the quorum in a node's status, which has what the leader reported last.
 pub fn quorum_view(status: &Status) -> QuorumView {
+    let leader = health::leader_progress(status).map(|replica| replica.id);
     let voters = status
         .voters
         .iter()
         .map(|voter| health::member(status, voter));
-    let observers = status.observers.iter().filter(|_| status.leader.is_some());
-    let leader = health::leader_progress(status).map(|it| it.id);
-    let observers = observers.map(|it| health::member(status, it));
+    let observers = if status.leader.is_some() {
+        &status.observers[..]
+    } else {
+        &[]
+    };
+    let observers = observers
+        .iter()
+        .map(|observer| health::member(status, observer));
     let is_java = |id: &NodeId| status.is_kraftd.get(id) == Some(&false);
+
     QuorumView {
         // The brokers need a moment to find a new leader.
         is_whole: leader.is_some() && age_ms(status.leader_since, status.at) > BROKER_SILENT_MS,
         is_dynamic: (!status.voters.is_empty()).then_some(status.kraft_version > 0),
         notes: status.notes.clone(),
-
         protections: status.protections.clone(),
         refused: status
             .refusals
@@ -65,7 +73,7 @@ pub fn quorum_view(status: &Status) -> QuorumView {
         java_voters: status
             .voters
             .iter()
-            .map(|it| it.id)
+            .map(|voter| voter.id)
             .filter(is_java)
             .collect(),
         ..QuorumView::new(leader, voters.collect(), observers)
@@ -80,65 +88,84 @@ pub fn answers(
     report: NodeReport,
     heard: &BTreeMap<NodeId, Heard>,
 ) -> Vec<Answer> {
-    let mut all = Vec::from_iter(own_answer(status, report));
-    let others = status
+    let mut answers = Vec::from_iter(local_answer(status, report));
+
+    let other_voters = status
         .voters
         .iter()
         .filter(|voter| voter.id != status.node_id);
-    all.extend(others.filter_map(|voter| {
+    answers.extend(other_voters.filter_map(|voter| {
         let address = HostPort::parse(voter.address.as_deref()?)?;
-        let heard = heard.get(&voter.id);
-        let view = view_of(status, voter, &address, heard);
+        let last_query = heard.get(&voter.id);
+        let view = view_of_voter(status, voter, &address, last_query);
         Some(Answer {
             address,
             way: Way::Watched(voter.id),
             view,
-            returned_ms: heard.and_then(|heard| heard.returned_ms),
+            returned_ms: last_query.and_then(|query| query.returned_ms),
         })
     }));
-    let servers = status
-        .bootstrap_servers
-        .iter()
-        .filter(|_| status.leader.is_none());
-    let servers = Vec::from_iter(servers.filter_map(|(address, connection)| {
+
+    if status.leader.is_none() {
+        let failing_servers = failing_bootstrap_servers(status, &answers);
+        answers.extend(failing_servers);
+    }
+
+    // A command gets the registered controllers and `metadata.version` from requests that need
+    // further permissions. A node has both in its image.
+    let registered = BTreeMap::from_iter(image.controllers().iter().filter_map(|(id, node)| {
+        let endpoint = node.endpoints.first()?;
+        let address = HostPort {
+            host: endpoint.host.clone(),
+            port: endpoint.port,
+        };
+        Some((*id, address))
+    }));
+    let level = image.features().level(METADATA_VERSION);
+    for view in answers.iter_mut().flat_map(|answer| &mut answer.view) {
+        view.registered.clone_from(&registered);
+        view.levels.insert(METADATA_VERSION.to_owned(), level);
+    }
+    answers
+}
+
+/// An answer for each bootstrap server whose connection fails, unless one of `voter_answers` has
+/// its address.
+fn failing_bootstrap_servers(status: &Status, voter_answers: &[Answer]) -> Vec<Answer> {
+    let servers = status.bootstrap_servers.iter();
+    Vec::from_iter(servers.filter_map(|(address, connection)| {
         let address = HostPort::parse(address)?;
-        let view = Err(failure(connection, &address)?);
-        let is_new = all.iter().all(|known| known.address != address);
+        let view = Err(connection_failure(connection, &address)?);
+        let is_new = voter_answers.iter().all(|answer| answer.address != address);
         is_new.then_some(Answer {
             address,
             way: Way::Given,
             view,
             returned_ms: None,
         })
-    }));
-    all.extend(servers);
-    // A command learns these from requests that need further rights.
-    let registered = BTreeMap::from_iter(image.controllers().iter().filter_map(|(id, node)| {
-        let first = node.endpoints.first()?;
-        let (host, port) = (first.host.clone(), first.port);
-        Some((*id, HostPort { host, port }))
-    }));
-    let level = image.features().level(METADATA_VERSION);
-    for view in all.iter_mut().flat_map(|answer| &mut answer.view) {
-        view.registered.clone_from(&registered);
-        view.levels.insert(METADATA_VERSION.to_owned(), level);
-    }
-    all
+    }))
 }
 
-fn own_answer(status: &Status, report: NodeReport) -> Option<Answer> {
-    let mut response = status
-        .own_answer
-        .clone()
-        .filter(|_| !status.only_observes)?;
-    let own = response.local_status.as_mut()?;
-    (own.report, own.topics) = (report, status.topics);
-    let entry = status
+/// The answer that this node would give to a command. `None` for a node that only observes.
+fn local_answer(status: &Status, report: NodeReport) -> Option<Answer> {
+    if status.only_observes {
+        return None;
+    }
+
+    let mut response = status.own_answer.clone()?;
+    let local_status = response.local_status.as_mut()?;
+    local_status.report = report;
+    local_status.topics = status.topics;
+
+    let local_voter = status
         .voters
         .iter()
         .find(|voter| voter.id == status.node_id);
-    let address = entry.and_then(|voter| HostPort::parse(voter.address.as_deref()?));
-    let (address, mut view) = (address.unwrap_or_default(), VoterFacts::default());
+    let address = local_voter
+        .and_then(|voter| HostPort::parse(voter.address.as_deref()?))
+        .unwrap_or_default();
+
+    let mut view = VoterFacts::default();
     view.add_response(response, &address);
     Some(Answer {
         address,
@@ -148,14 +175,17 @@ fn own_answer(status: &Status, report: NodeReport) -> Option<Answer> {
     })
 }
 
-/// Why the connection of the consensus core to a voter fails. Only voters keep such connections
-/// while there is a leader, so the last error of an observer can be old.
-fn known_failure(status: &Status, voter: &Replica, address: &HostPort) -> Option<Reason> {
-    let is_current = status.is_voter() || status.leader.is_none();
-    failure(voter.connection.as_ref().filter(|_| is_current)?, address)
+/// Why the Raft connection from this node to a voter fails.
+fn raft_connection_failure(status: &Status, voter: &Replica, address: &HostPort) -> Option<Reason> {
+    // While there is a leader, only voters keep such connections. The last error of an observer can
+    // then be old.
+    if !status.is_voter() && status.leader.is_some() {
+        return None;
+    }
+    connection_failure(voter.connection.as_ref()?, address)
 }
 
-fn failure(connection: &Connection, address: &HostPort) -> Option<Reason> {
+fn connection_failure(connection: &Connection, address: &HostPort) -> Option<Reason> {
     Some(Reason::Failed(FailedCall {
         step: CallStep::Connect,
         is_expired: false,
@@ -166,38 +196,51 @@ fn failure(connection: &Connection, address: &HostPort) -> Option<Reason> {
     }))
 }
 
-fn view_of(
+/// The view of another voter, or why there is none. It combines the last query of that voter with
+/// what Raft knows.
+fn view_of_voter(
     status: &Status,
     voter: &Replica,
     address: &HostPort,
-    heard: Option<&Heard>,
+    last_query: Option<&Heard>,
 ) -> Result<VoterFacts, Reason> {
-    let mut last = heard.map_or(Err(Reason::Unanswered), |heard| heard.view.clone());
-    let leads = status.leader == Some(voter.id);
-    let precedes_election = heard.is_some_and(|heard| heard.under != leadership(status));
-    match &mut last {
+    let mut result = last_query.map_or(Err(Reason::Unanswered), |query| query.view.clone());
+    let is_leader = status.leader == Some(voter.id);
+    let precedes_election = last_query.is_some_and(|query| query.under != leadership(status));
+    match &mut result {
         // An answer from before an election would contradict the present leader.
-        Ok(view) if leads || precedes_election => (view.hint, view.replication) = (None, None),
-        // In a rolling restart, the voter has returned since, and has let the leader stop.
+        Ok(view) if is_leader || precedes_election => {
+            view.hint = None;
+            view.replication = None;
+        }
+        // A failed connection from before an election is outdated. In a rolling restart, the voter
+        // has returned since, which allowed the leader to stop.
         Err(Reason::Failed(call)) if precedes_election && call.step <= CallStep::Connect => {
-            last = Err(Reason::Unanswered);
+            result = Err(Reason::Unanswered);
         }
         _ => {}
     }
 
-    if let Some(response) = status.leader_answer.clone().filter(|_| leads) {
-        let mut view = last.unwrap_or_default();
-        view.add_response(response, address);
+    if is_leader && let Some(response) = &status.leader_answer {
+        let mut view = result.unwrap_or_default();
+        view.add_response(response.clone(), address);
         return Ok(view);
     }
-    let fault = health::fault(status, voter).map(|fault| fault.state);
-    let may_run = status.leader.is_some() && fault != Some(Contact::NotFetching);
-    // The core notices a failure first, but only a query tells its step.
-    let failure =
-        known_failure(status, voter, address).filter(|_| !matches!(last, Err(Reason::Failed(_))));
-    match failure.map_or(last, Err) {
-        // The voter works, and a firewall may keep this node from it.
-        Err(Reason::Failed(call)) if may_run => Err(Reason::Other(call.error)),
+
+    // Raft notices a failure first, but only a failed query tells at which step the connection
+    // fails.
+    if !matches!(result, Err(Reason::Failed(_)))
+        && let Some(failure) = raft_connection_failure(status, voter, address)
+    {
+        result = Err(failure);
+    }
+
+    // A voter that fetches from the leader is not down. A firewall may keep this node from reaching
+    // it.
+    let contact = health::fault(status, voter).map(|fault| fault.state);
+    let may_be_running = status.leader.is_some() && contact != Some(Contact::NotFetching);
+    match result {
+        Err(Reason::Failed(call)) if may_be_running => Err(Reason::Other(call.error)),
         result => result,
     }
 }

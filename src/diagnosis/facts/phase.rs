@@ -6,7 +6,7 @@ use super::voter::{Answer, VoterFacts};
 /// their reports show that.
 const VOTER_START_MS: u64 = 10_000;
 
-/// Where the process of a broker or a controller is in its life.
+/// The lifecycle phase of a broker's or a controller's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodePhase {
     Starting,
@@ -16,14 +16,15 @@ pub enum NodePhase {
 }
 
 impl NodePhase {
-    /// `answer` is the result at the controller's address, and `view` what it has responded
-    /// anywhere.
+    /// The phase of a controller. `answer` is the result of the query at its address, and `view` is
+    /// what it has reported at any address.
     pub(super) fn of_controller(answer: Option<&Answer>, view: Option<&VoterFacts>) -> Self {
         if view.is_none() && answer.is_some_and(|answer| answer.failure().is_some()) {
             return Self::Down;
         }
 
-        // Only kraftd reports its uptime. A node that watches also sees a Java controller return.
+        // Only kraftd reports its uptime. But a running node also notices when a Java controller
+        // comes back.
         let report = view.and_then(|view| Some(&view.own.as_ref()?.report));
         let uptime_ms = report.and_then(|report| report.uptime_ms);
         let returned_ms = answer.and_then(|answer| answer.returned_ms);

@@ -1,5 +1,6 @@
-//! The rate of new producers, from the blocks of ids that brokers take. Records count, not ids: the
-//! jump after a loss of metadata is one record.
+//! Estimates the rate of new producers from the blocks of producer ids that brokers allocate. It
+//! counts records, not ids, so that the jump of the ids after a loss of metadata counts as only one
+//! block.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -9,22 +10,25 @@ use kraftd_core::types::format::age_ms;
 
 const BLOCK_SIZE: u64 = 1_000;
 const BLOCKS_MAX: usize = 8_192;
-/// Many brokers each take a block only rarely, so a short window misses a moderate rate.
+/// The time windows over which a rate is computed. With many brokers, each allocates a block only
+/// rarely, so a short window misses a moderate rate.
 const WINDOWS_MS: [u64; 3] = [60_000, 600_000, 3_600_000];
 
-/// A block that is newer than the question by less than this time shows another clock.
-const SKEW_MS: i64 = 10_000;
+/// The tolerated clock skew. A block whose timestamp is further in the future is ignored.
+const CLOCK_SKEW_MS_MAX: i64 = 10_000;
 
-/// When which broker took a block.
+/// The latest allocations of producer id blocks, each with its time and broker, oldest first.
 #[derive(Clone, Debug, Default)]
 pub struct Blocks(VecDeque<(Timestamp, i32)>);
 
+/// The rate of new producer ids in one time window.
 pub struct Rate {
     pub per_second: u64,
     pub window_ms: u64,
-    /// Each quarter of the window has a tenth of the blocks, and the next block is not overdue.
+    /// Whether the rate is sustained: each quarter of the window has at least a tenth of the
+    /// blocks, and the next block is not overdue.
     pub is_lasting: bool,
-    /// The busiest first.
+    /// The brokers that have allocated blocks in the window, the busiest first.
     pub brokers: Vec<i32>,
 }
 
@@ -36,35 +40,51 @@ impl Blocks {
         self.0.push_back((time, broker));
     }
 
-    /// The shortest window first.
+    /// The rate in each time window that ends at `now`, the shortest window first.
     pub fn rates(&self, now: Timestamp) -> impl Iterator<Item = Rate> {
-        WINDOWS_MS.into_iter().map(move |window_ms| {
-            let (mut quarters, mut counts) = ([0; 4], BTreeMap::<i32, u64>::new());
-            let ages = self
-                .0
-                .iter()
-                .rev()
-                .skip_while(|(time, _)| time.0 > now.0.saturating_add(SKEW_MS))
-                .map(|(time, broker)| (age_ms(*time, now), *broker));
-            for (age, broker) in ages.take_while(|(age, _)| *age < window_ms) {
-                quarters[(4 * age / window_ms) as usize] += 1;
-                *counts.entry(broker).or_default() += 1;
-            }
-            let (total, size) = (quarters.iter().sum::<u64>(), counts.len() as u64);
-            let pause_ms = (2 * window_ms * size / total.max(1)).max(WINDOWS_MS[0] / 2);
-            let goes_on = self
-                .0
-                .back()
-                .is_some_and(|(time, _)| age_ms(*time, now) < pause_ms);
-            let mut brokers = Vec::from_iter(counts.keys().copied());
-            brokers.sort_by_key(|id| Reverse(counts[id]));
-            Rate {
-                // The last block of a broker may be unused, as after its start.
-                per_second: (total - size) * BLOCK_SIZE * 1_000 / window_ms,
-                window_ms,
-                is_lasting: goes_on && quarters.iter().all(|count| 10 * count >= total),
-                brokers,
-            }
-        })
+        WINDOWS_MS
+            .into_iter()
+            .map(move |window_ms| self.rate_in_window(window_ms, now))
+    }
+
+    fn rate_in_window(&self, window_ms: u64, now: Timestamp) -> Rate {
+        let blocks_in_window = self
+            .0
+            .iter()
+            .rev()
+            .skip_while(|(time, _)| time.0 > now.0.saturating_add(CLOCK_SKEW_MS_MAX))
+            .map(|(time, broker)| (age_ms(*time, now), *broker))
+            .take_while(|(age, _)| *age < window_ms);
+
+        let mut blocks_by_quarter = [0; 4];
+        let mut blocks_by_broker = BTreeMap::<i32, u64>::new();
+        for (age, broker) in blocks_in_window {
+            blocks_by_quarter[(4 * age / window_ms) as usize] += 1;
+            *blocks_by_broker.entry(broker).or_default() += 1;
+        }
+        let block_count = blocks_by_quarter.iter().sum::<u64>();
+        let broker_count = blocks_by_broker.len() as u64;
+
+        // The next block is overdue after twice the mean interval between two blocks of one broker.
+        let overdue_ms = (2 * window_ms * broker_count / block_count.max(1)).max(WINDOWS_MS[0] / 2);
+        let is_ongoing = self
+            .0
+            .back()
+            .is_some_and(|(time, _)| age_ms(*time, now) < overdue_ms);
+        let is_even = blocks_by_quarter
+            .iter()
+            .all(|blocks| 10 * blocks >= block_count);
+
+        let mut brokers = Vec::from_iter(blocks_by_broker.keys().copied());
+        brokers.sort_by_key(|id| Reverse(blocks_by_broker[id]));
+
+        // The last block of each broker may still be unused, as after the broker's start.
+        let used_blocks = block_count - broker_count;
+        Rate {
+            per_second: used_blocks * BLOCK_SIZE * 1_000 / window_ms,
+            window_ms,
+            is_lasting: is_ongoing && is_even,
+            brokers,
+        }
     }
 }

@@ -14,7 +14,7 @@ use kraftd_core::types::{
     BrokerNote, Diagnosis, NodeId, Note, NoteKind, Offset, ReplicaKey, Timestamp, majority,
 };
 
-/// How a replica takes part.
+/// How well a replica of the metadata log keeps up with the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Contact {
     InSync,
@@ -36,88 +36,90 @@ impl Contact {
     }
 }
 
-/// One replica. Ages are by the leader's clock.
+/// The progress of one replica of the metadata log. Ages are measured by the leader's clock.
 #[derive(Clone, Copy, Debug)]
 pub struct Member {
     pub key: ReplicaKey,
     pub log_end: Option<i64>,
-    /// In records.
+    /// The number of records by which the replica is behind the leader.
     pub lag: Option<i64>,
-    /// The time since it last had all records.
+    /// The time since the replica last had all of the leader's records.
     pub caught_up_age_ms: Option<u64>,
     pub fetch_age_ms: Option<u64>,
-    /// Something shows that it may not vote, although it fetches.
+    /// Whether there is evidence that the replica might not vote, although it fetches.
     pub is_doubted: bool,
 }
 
 impl Member {
-    /// `now` is the time of the leader's report.
+    /// Computes the lag and the ages of a replica. `now` is the time of the leader's report.
     pub fn new(replica: &Replica, leader_end: Option<Offset>, now: Timestamp) -> Self {
-        let (id, directory) = (replica.id, replica.directory_id);
         let ends = replica.log_end.zip(leader_end);
         Self {
-            key: ReplicaKey { id, directory },
-            log_end: replica.log_end.map(|it| it.0),
-            lag: ends.map(|(own, leader)| leader.0.saturating_sub(own.0).max(0)),
-            caught_up_age_ms: replica.last_caught_up.map(|it| age_ms(it, now)),
-            fetch_age_ms: replica.last_fetch.map(|it| age_ms(it, now)),
+            key: ReplicaKey {
+                id: replica.id,
+                directory: replica.directory_id,
+            },
+            log_end: replica.log_end.map(|end| end.0),
+            lag: ends
+                .map(|(replica_end, leader_end)| leader_end.0.saturating_sub(replica_end.0).max(0)),
+            caught_up_age_ms: replica.last_caught_up.map(|time| age_ms(time, now)),
+            fetch_age_ms: replica.last_fetch.map(|time| age_ms(time, now)),
             is_doubted: false,
         }
     }
 
     /// A replica of which the leader reports nothing.
     pub fn unknown(id: NodeId) -> Self {
-        Self::new(
-            &Replica {
-                id,
-                ..Replica::default()
-            },
-            None,
-            Timestamp(0),
-        )
+        let replica = Replica {
+            id,
+            ..Replica::default()
+        };
+        Self::new(&replica, None, Timestamp(0))
     }
 
-    /// Readiness, `quorum` and `can-stop` have different limits.
+    /// Whether the replica has fetched and caught up within `limit_ms`. The readiness check,
+    /// `quorum` and `can-stop` use different limits.
     pub fn contact(&self, limit_ms: u64) -> Contact {
         let is_late = |age: Option<u64>| age.is_none_or(|ms| ms > limit_ms);
-        match (is_late(self.fetch_age_ms), is_late(self.caught_up_age_ms)) {
-            (true, _) => Contact::NotFetching,
-            (_, true) => Contact::Lagging,
-            _ => Contact::InSync,
+        if is_late(self.fetch_age_ms) {
+            Contact::NotFetching
+        } else if is_late(self.caught_up_age_ms) {
+            Contact::Lagging
+        } else {
+            Contact::InSync
         }
     }
 }
 
-/// Empty if the quorum is unknown.
+/// The state of the quorum and its replicas. It is empty if the quorum is unknown.
 #[derive(Clone, Debug, Default)]
 pub struct QuorumView {
-    /// Set if it has reported on the replicas.
+    /// The quorum's leader, if it has reported on the replicas.
     pub leader: Option<NodeId>,
     pub voters: Vec<Member>,
     /// Whether the metadata log has the voters (KIP-853); `None` if they are unknown.
     pub is_dynamic: Option<bool>,
     /// Milliseconds since each observer fetched the metadata log.
     pub fetch_ages_ms: BTreeMap<NodeId, u64>,
-    /// The offset of that fetch.
+    /// The offset of each observer's last fetch.
     pub log_ends: BTreeMap<NodeId, i64>,
-    /// Those of a kraftd leader, and the diagnoses of this process.
+    /// The notes of a kraftd leader about the brokers, and the diagnoses of this process.
     pub notes: Vec<BrokerNote>,
-
     /// The nodes that a kraftd controller keeps refusing.
     pub refused: BTreeSet<NodeId>,
-    /// Voters that run Java, as far as that is known.
+    /// The voters that are known to run the Java controller.
     pub java_voters: Vec<NodeId>,
-    /// What each kraftd controller has reported of itself.
+    /// The state of the protections that each kraftd controller has reported of itself.
     pub protections: BTreeMap<NodeId, Arc<[Standing]>>,
-    /// Nodes that have not shown since a question that they run; see
-    /// [`crate::stop::Proof`].
+    /// The nodes that have not proved to be running since the user asked whether a node can stop;
+    /// see [`crate::stop::Proof`].
     pub unproven: BTreeSet<NodeId>,
     /// Whether the leader has just listed all observers that have fetched from it.
     pub is_whole: bool,
 }
 
 impl QuorumView {
-    /// The leader lists an observer once for each of its directories; the last fetch counts.
+    /// Builds the view from the replicas that the leader lists.
     pub fn new(
         leader: Option<NodeId>,
         voters: Vec<Member>,
@@ -128,14 +130,20 @@ impl QuorumView {
             voters,
             ..Self::default()
         };
-        for (it, ms) in observers.filter_map(|it| Some((it, it.fetch_age_ms?))) {
-            if view
+
+        // The leader lists an observer once for each of its directory ids. The latest fetch counts.
+        for observer in observers {
+            let Some(fetch_age_ms) = observer.fetch_age_ms else {
+                continue;
+            };
+            let id = observer.key.id;
+            let is_latest = view
                 .fetch_ages_ms
-                .get(&it.key.id)
-                .is_none_or(|age| ms < *age)
-            {
-                view.fetch_ages_ms.insert(it.key.id, ms);
-                view.log_ends.insert(it.key.id, it.log_end.unwrap_or(-1));
+                .get(&id)
+                .is_none_or(|other_ms| fetch_age_ms < *other_ms);
+            if is_latest {
+                view.fetch_ages_ms.insert(id, fetch_age_ms);
+                view.log_ends.insert(id, observer.log_end.unwrap_or(-1));
             }
         }
         view
@@ -143,7 +151,7 @@ impl QuorumView {
 
     /// The offset and the age of the last fetch of a voter or an observer.
     pub fn last_fetch(&self, id: NodeId) -> Option<(i64, u64)> {
-        match self.voters.iter().find(|it| it.key.id == id) {
+        match self.voters.iter().find(|voter| voter.key.id == id) {
             Some(voter) => voter.log_end.zip(voter.fetch_age_ms),
             None => Some((*self.log_ends.get(&id)?, *self.fetch_ages_ms.get(&id)?)),
         }
@@ -152,29 +160,34 @@ impl QuorumView {
     pub fn has_note(&self, broker: NodeId, kind: NoteKind) -> bool {
         self.notes
             .iter()
-            .any(|it| it.broker == broker && it.kind() == kind)
+            .any(|note| note.broker == broker && note.kind() == kind)
     }
 
     pub fn is_led_by_java(&self) -> bool {
-        self.leader.is_some_and(|it| self.java_voters.contains(&it))
+        self.leader.is_some_and(|id| self.java_voters.contains(&id))
     }
 
-    /// By broker. If the leader and this process both have one, the graver one counts.
+    /// The diagnosis of each sick broker, by id. If the leader and this process both have one, the
+    /// more severe one counts.
     pub fn diagnoses(&self) -> BTreeMap<i32, Diagnosis> {
-        let mut all = Vec::from_iter(self.notes.iter().filter_map(Diagnosis::of_note));
-        all.sort_by_key(|it| (it.broker, it.illness));
-        all.dedup_by_key(|it| it.broker);
-        all.into_iter().map(|it| (it.broker.0, it)).collect()
+        let mut diagnoses = Vec::from_iter(self.notes.iter().filter_map(Diagnosis::of_note));
+        diagnoses.sort_by_key(|diagnosis| (diagnosis.broker, diagnosis.illness));
+        diagnoses.dedup_by_key(|diagnosis| diagnosis.broker);
+        diagnoses
+            .into_iter()
+            .map(|diagnosis| (diagnosis.broker.0, diagnosis))
+            .collect()
     }
 
-    /// The active brokers that wait for their trial. Java neither reads nor updates that list.
+    /// The active brokers that are listed as sick and wait for their probation. Empty while a Java
+    /// controller leads, which neither reads nor updates that list.
     pub fn listed_as_sick<'a>(&self, image: &'a Image) -> impl Iterator<Item = i32> + use<'a> {
         let list = (!self.is_led_by_java()).then(|| SafeguardPolicy::sick_brokers(image));
         let is_active = |id: &i32| image.broker(NodeId(*id)).is_some_and(Broker::is_active);
         list.unwrap_or_default().ids().filter(is_active)
     }
 
-    /// The brokers with a diagnosis, and the listed ones.
+    /// The brokers that have a diagnosis or are listed as sick.
     pub fn sick(&self, image: &Image) -> BTreeSet<i32> {
         self.diagnoses()
             .into_keys()
@@ -182,7 +195,8 @@ impl QuorumView {
             .collect()
     }
 
-    /// Whether the leader does not sample the brokers: it runs Java, or lacks access.
+    /// Whether this process must sample the brokers because the leader does not: it is a Java
+    /// controller, or it lacks access to them.
     pub fn needs_outside_watch(&self, image: &Image) -> bool {
         use NoteKind::{NoListener, QueryDenied, QueryFailed, QueryRejected, Unidentified};
         let obstacles = [
@@ -192,10 +206,15 @@ impl QuorumView {
             Unidentified,
             QueryFailed,
         ];
+
         let policy = SafeguardPolicy::resolve(image, self);
-        (self.is_led_by_java()
+        let leader_cannot_sample = self.is_led_by_java()
             || !policy.sends_queries()
-            || self.notes.iter().any(|it| obstacles.contains(&it.kind())))
+            || self
+                .notes
+                .iter()
+                .any(|note| obstacles.contains(&note.kind()));
+        leader_cannot_sample
             && policy.sick_action() != SickBrokerAction::Off
             && image.brokers().len() > 1
     }
@@ -204,7 +223,7 @@ impl QuorumView {
         SafeguardPolicy::resolve(image, self).disk_warn_percent()
     }
 
-    /// The rules by which the leader elects.
+    /// The rules by which the active controller elects partition leaders.
     pub(crate) fn rules<'a>(&'a self, image: &'a Image) -> Rules<'a> {
         let rules = Rules::new(SafeguardPolicy::resolve(image, self));
         if self.is_led_by_java() {
@@ -215,7 +234,7 @@ impl QuorumView {
     }
 
     pub fn voter_ids(&self) -> impl Iterator<Item = NodeId> + Clone {
-        self.voters.iter().map(|it| it.key.id)
+        self.voters.iter().map(|voter| voter.key.id)
     }
 
     /// Whether `controller.quorum.voters` defines the voters.
@@ -224,7 +243,7 @@ impl QuorumView {
     }
 
     pub fn has_voter(&self, id: NodeId) -> bool {
-        self.voter_ids().any(|it| it == id)
+        self.voter_ids().any(|voter_id| voter_id == id)
     }
 
     /// Whether too few voters are in sync for a commit. The leader resigns only seconds later.
@@ -232,16 +251,19 @@ impl QuorumView {
         let proven = self
             .voters
             .iter()
-            .filter(|it| !self.unproven.contains(&it.key.id));
-        let contacts = proven.map(|it| it.contact(STOP_EVIDENCE_MS));
-        let in_sync = contacts.filter(|it| *it == Contact::InSync).count();
+            .filter(|voter| !self.unproven.contains(&voter.key.id));
+        let contacts = proven.map(|voter| voter.contact(STOP_EVIDENCE_MS));
+        let in_sync = contacts
+            .filter(|contact| *contact == Contact::InSync)
+            .count();
         !self.voters.is_empty() && in_sync < majority(self.voters.len())
     }
 
-    /// Whether a stop can rely on this voter: it runs, has caught up and would vote.
+    /// Whether the stop of another node can rely on this voter: it runs, has caught up and would
+    /// vote.
     pub fn is_ready(&self, id: NodeId) -> bool {
-        let mut own = self.voters.iter().filter(|it| it.key.id == id);
-        own.any(|it| it.contact(STOP_EVIDENCE_MS) == Contact::InSync && !it.is_doubted)
+        let mut entries = self.voters.iter().filter(|voter| voter.key.id == id);
+        entries.any(|voter| voter.contact(STOP_EVIDENCE_MS) == Contact::InSync && !voter.is_doubted)
             && !self.unproven.contains(&id)
     }
 }
@@ -252,9 +274,11 @@ impl StaticConfigSource for QuorumView {
     }
 
     fn value(&self, key: &str) -> Option<&str> {
-        self.notes.iter().find_map(|noted| match &noted.note {
-            Note::Setting { key: name, value } if name == key => Some(&**value),
-            _ => None,
-        })
+        self.notes
+            .iter()
+            .find_map(|broker_note| match &broker_note.note {
+                Note::Setting { key: name, value } if name == key => Some(&**value),
+                _ => None,
+            })
     }
 }

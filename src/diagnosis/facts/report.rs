@@ -6,97 +6,123 @@ use kraftd_core::records::readings::{Coverage, Disk, Gap, Readings};
 use kraftd_core::types::NodeId;
 
 use super::broker::{BrokerFacts, Brokers};
-use super::entry::{Incoming, OLD_GAPS_MAX, Outgoing, clause};
+use super::entry::{EntryReader, EntryWriter, OLD_GAPS_MAX, clause};
 use super::meter::{self, Urgency as _};
 
-/// Half of what a node's own view may have.
+/// The size limit of a report. It is half of the limit of the node's status, which contains the
+/// report.
 const BYTES_MAX: usize = 64 * 1024;
 /// Release 0.4.0 silently cuts its list of volumes to this length.
 const OLD_DISKS_MAX: usize = 20;
 
-/// `open` is the reporting controller, if it has no authorizer. Empty without any broker.
-pub fn encode(brokers: &Brokers, warn_percent: i64, open: Option<NodeId>) -> Bytes {
+/// Encodes the facts about the brokers in at most [`BYTES_MAX`] bytes. The result is empty if there
+/// is no broker. `open_controller` is the reporting controller, if it has no authorizer.
+pub fn encode(brokers: &Brokers, warn_percent: i64, open_controller: Option<NodeId>) -> Bytes {
     let mut disks = Vec::from_iter(brokers.values().flat_map(|broker| {
         let ranked = broker.disks.value().into_iter().flatten().enumerate();
         ranked.filter(|(rank, disk)| *rank == 0 || disk.is_notable(warn_percent))
     }));
-    // The worst volume of each broker comes before the second one of any.
+
+    // The worst volume of each broker comes before the second worst of any broker, so it is the
+    // last to be cut.
     disks.sort_by_key(|(rank, disk)| (*rank, !disk.is_urgent(warn_percent), -disk.percent()));
     let disks = Vec::from_iter(disks.into_iter().map(|(_, disk)| disk));
+
+    // Cut a quarter of the entries at a time until the report fits.
     let mut limit = disks.len().max(brokers.len());
     while limit > 0 {
-        let mut readings = limited(brokers, &disks, limit);
-        readings.open_controller.extend(open.map(|id| id.0));
-        match readings.to_bytes() {
-            bytes if bytes.len() <= BYTES_MAX => return bytes,
-            _ => limit = limit * 3 / 4,
+        let mut readings = limited_report(brokers, &disks, limit);
+        readings
+            .open_controller
+            .extend(open_controller.map(|id| id.0));
+        let bytes = readings.to_bytes();
+        if bytes.len() <= BYTES_MAX {
+            return bytes;
         }
+        limit = limit * 3 / 4;
     }
     Bytes::new()
 }
 
-/// A report with at most `limit` volumes, and the other facts of so many brokers.
-fn limited(brokers: &Brokers, disks: &[&Disk], limit: usize) -> Readings {
+/// A report with at most `limit` volumes, and with the other facts of at most `limit` brokers.
+fn limited_report(brokers: &Brokers, disks: &[&Disk], limit: usize) -> Readings {
     let (kept, dropped) = disks.split_at(limit.min(disks.len()));
-    let mut all = Readings {
+    let mut readings = Readings {
         disks: kept.iter().copied().cloned().collect(),
         ..Readings::default()
     };
+
     for (position, (&id, broker)) in brokers.iter().enumerate() {
-        all.watched_ms = all.watched_ms.max(broker.watched_ms.cast_signed());
-        let mut entry = Outgoing {
-            all: &mut all,
+        readings.watched_ms = readings.watched_ms.max(broker.watched_ms.cast_signed());
+        let mut entry = EntryWriter {
+            readings: &mut readings,
             coverage: Coverage::default(),
-            id,
+            broker: id,
             is_cut: position >= limit,
             lacks_disks: dropped.iter().any(|disk| disk.broker == id),
         };
         meter::encode(broker, &mut entry);
         let coverage = entry.coverage;
-        cover(&mut all, id, coverage);
+        add_coverage(&mut readings, id, coverage);
     }
-    all
+    readings
 }
 
-/// Most brokers are alike, and share one entry.
-fn cover(all: &mut Readings, id: i32, mut coverage: Coverage) {
-    for known in &mut all.coverage {
-        coverage.brokers.clone_from(&known.brokers);
-        if *known == coverage {
-            return known.brokers.push(id);
+/// Adds the entry of broker `id`. Most brokers have equal entries, and then share one.
+fn add_coverage(readings: &mut Readings, id: i32, mut coverage: Coverage) {
+    for existing in &mut readings.coverage {
+        // With the same broker ids in both entries, the comparison sees only the facts.
+        coverage.brokers.clone_from(&existing.brokers);
+        if *existing == coverage {
+            existing.brokers.push(id);
+            return;
         }
     }
+
     coverage.brokers = vec![id];
-    all.coverage.push(coverage);
+    readings.coverage.push(coverage);
 }
 
-/// `replicas` are the nodes that fetch from the reporter: a report of 0.4.0 lists no brokers.
+/// Decodes a report. `replicas` are the nodes that fetch from the reporting controller. They stand
+/// in for the list of brokers, which a report of release 0.4.0 lacks.
 pub(crate) fn decode(bytes: &[u8], replicas: impl Iterator<Item = i32>) -> Brokers {
-    let mut all = Readings::of_bytes(bytes);
-    if all.coverage.is_empty() && all.watched_ms > 0 {
-        let disks = all.disks.iter().chain(&all.filled).map(|disk| disk.broker);
+    let mut readings = Readings::of_bytes(bytes);
+
+    // Release 0.4.0 writes no entries, so they are derived from its lists.
+    if readings.coverage.is_empty() && readings.watched_ms > 0 {
+        let with_disks = readings
+            .disks
+            .iter()
+            .chain(&readings.filled)
+            .map(|disk| disk.broker);
         let ids = replicas
-            .chain(disks)
-            .chain(all.cut_off.iter().map(|known| known.broker));
-        all.coverage = Vec::from_iter(ids.map(|id| old_coverage(&all, id)));
+            .chain(with_disks)
+            .chain(readings.cut_off.iter().map(|cut_off| cut_off.broker));
+        readings.coverage = Vec::from_iter(ids.map(|id| old_coverage(&readings, id)));
     }
+
     let mut brokers = Brokers::new();
-    for coverage in &all.coverage {
+    for coverage in &readings.coverage {
         let ids = coverage.brokers.iter();
-        brokers.extend(ids.map(|id| (*id, of_broker(&all, coverage, *id))));
+        brokers.extend(ids.map(|id| (*id, decode_broker(&readings, coverage, *id))));
     }
     brokers
 }
 
-fn old_coverage(all: &Readings, id: i32) -> Coverage {
+/// Derives the entry of a broker from a report of release 0.4.0. If a list of that report has
+/// reached its limit, the broker's facts may have been cut from it.
+fn old_coverage(readings: &Readings, id: i32) -> Coverage {
     let gap = |gaps: &[Gap], is_full: bool| match gaps.iter().find(|gap| gap.broker == id) {
         Some(gap) => gap.reason.clone(),
         None => clause((is_full || gaps.len() >= OLD_GAPS_MAX).then_some(&Reason::Cut)),
     };
     Coverage {
         brokers: vec![id],
-        disks_gap: gap(&all.without_disks, all.disks.len() >= OLD_DISKS_MAX),
-        offsets_gap: gap(&all.without_offsets, false),
+        disks_gap: gap(
+            &readings.without_disks,
+            readings.disks.len() >= OLD_DISKS_MAX,
+        ),
+        offsets_gap: gap(&readings.without_offsets, false),
         settings_gap: Reason::Unsupported.to_string(),
         certificate_gap: Reason::Unsupported.to_string(),
         coordinators_gap: Reason::Unsupported.to_string(),
@@ -105,12 +131,17 @@ fn old_coverage(all: &Readings, id: i32) -> Coverage {
     }
 }
 
-fn of_broker(all: &Readings, coverage: &Coverage, id: i32) -> BrokerFacts {
+fn decode_broker(readings: &Readings, coverage: &Coverage, id: i32) -> BrokerFacts {
     let mut facts = BrokerFacts {
-        watched_ms: all.watched_ms.max(0).unsigned_abs(),
+        watched_ms: readings.watched_ms.max(0).unsigned_abs(),
         ..BrokerFacts::default()
     };
-    meter::decode(&Incoming { all, coverage, id }, &mut facts);
+    let entry = EntryReader {
+        readings,
+        coverage,
+        broker: id,
+    };
+    meter::decode(&entry, &mut facts);
     facts
 }
 

@@ -1,4 +1,5 @@
-//! The settings of a node that checks compare. The metadata has only the dynamic ones.
+//! The configs of brokers and controllers that checks compare. The metadata log has only the
+//! dynamic ones, so the nodes must report the rest.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,25 +19,27 @@ pub const OFFSETS_REPLICAS: &str = "offsets.topic.replication.factor";
 pub const OFFSETS_PARTITIONS: &str = "offsets.topic.num.partitions";
 pub const TRANSACTIONS_REPLICAS: &str = "transaction.state.log.replication.factor";
 pub const SHARES_REPLICAS: &str = "share.coordinator.state.topic.replication.factor";
-/// The keys of a broker that limit the size of a batch.
+/// The broker configs that limit the size of a batch.
 pub const SIZE_LIMITS: [&str; 2] = ["message.max.bytes", "log.segment.bytes"];
-/// The first of these keys that has a value names the listener between the brokers.
-const REPLICATION: [&str; 2] = [
+/// The first of these configs that has a value names the inter-broker listener.
+const INTER_BROKER_LISTENER_KEYS: [&str; 2] = [
     "inter.broker.listener.name",
     "security.inter.broker.protocol",
 ];
-/// The keys with which a broker finds the controllers.
+/// The configs with which a broker finds the controllers.
 pub const CONTROLLERS: [&str; 2] = ["controller.quorum.bootstrap.servers", VOTERS];
 pub const VOTERS: &str = "controller.quorum.voters";
-/// Not a key of Kafka: the ids in [`VOTERS`]. With its host names, that list could be cut, and
-/// would then seem to lack a voter.
+/// A pseudo config that has only the ids in [`VOTERS`]. With its host names, that list could be
+/// truncated in a report, and would then seem to lack a voter.
 const VOTER_IDS: &str = "controller.quorum.voters.ids";
-/// A node chooses its values, and they appear in reports.
+/// Values are truncated to this length, because another node chooses them and they appear in
+/// reports.
 const VALUE_CHARS_MAX: usize = 500;
 const OVERRIDDEN_MAX: usize = 50;
 
-/// The keys that brokers and controllers both apply to one request, with the result of a mismatch.
-/// Kafka hides `super.users`, `allow.everyone.if.no.acl.found` and the secret of the tokens.
+/// The configs that brokers and controllers both apply to one request, each with the consequence of
+/// a mismatch. Kafka hides `super.users`, `allow.everyone.if.no.acl.found` and the secret of the
+/// tokens.
 pub const SHARED: [(&str, &str); 4] = [
     (
         AUTHORIZER,
@@ -57,7 +60,7 @@ pub const SHARED: [(&str, &str); 4] = [
     ),
 ];
 
-/// Keys that only the active controller reads, except for `OF_NEW_TOPICS`.
+/// The configs that only the active controller reads. Brokers also read `OF_NEW_TOPICS`.
 pub const OF_CONTROLLER: [&str; 9] = [
     OF_NEW_TOPICS[0],
     OF_NEW_TOPICS[1],
@@ -70,59 +73,70 @@ pub const OF_CONTROLLER: [&str; 9] = [
     UNCLEAN,
 ];
 
-/// A broker reads these keys for the topics that it creates automatically.
+/// The configs that a broker reads for the topics that it creates automatically.
 pub const OF_NEW_TOPICS: [&str; 2] = [DEFAULT_REPLICAS, "num.partitions"];
 
 /// The values of [`compared_keys`] at a controller.
 pub type ControllerSettings = BTreeMap<String, String>;
 
-/// The keys that checks read at brokers and at controllers.
+/// The configs that checks read both at brokers and at controllers.
 pub fn compared_keys() -> impl Iterator<Item = &'static str> {
     SHARED.map(|(key, _)| key).into_iter().chain(OF_CONTROLLER)
 }
 
-/// What DescribeConfigs would show for a controller whose file has the lines of `file`.
-pub fn of_controller<'a>(file: impl Fn(&str) -> Option<&'a str>) -> ControllerSettings {
-    let default = |key| keys::find(key).filter(|known| !known.internal)?.default;
-    let value = |key| file(key).or_else(|| default(key));
-    let known = compared_keys().filter_map(|key| Some((key.to_owned(), cut(value(key)?))));
-    known.collect()
+/// What DescribeConfigs would show for a controller. `static_value` looks a config up in its
+/// `server.properties`.
+pub fn of_controller<'a>(static_value: impl Fn(&str) -> Option<&'a str>) -> ControllerSettings {
+    let default = |key| {
+        keys::find(key)
+            .filter(|definition| !definition.internal)?
+            .default
+    };
+    let value = |key| static_value(key).or_else(|| default(key));
+    compared_keys()
+        .filter_map(|key| Some((key.to_owned(), truncated(value(key)?))))
+        .collect()
 }
 
-fn cut(value: &str) -> String {
+fn truncated(value: &str) -> String {
     value.trim().chars().take(VALUE_CHARS_MAX).collect()
 }
 
-/// Keeps the part of a broker's description that checks read.
+/// Extracts the configs that checks read from a broker's DescribeConfigs response.
 pub fn of_broker(described: &Layers) -> Settings {
-    let own = [MIN_ISR, HEARTBEAT, TRANSACTION_LIMIT, OFFSETS_PARTITIONS]
+    let broker_keys = [MIN_ISR, HEARTBEAT, TRANSACTION_LIMIT, OFFSETS_PARTITIONS]
         .into_iter()
         .chain([OFFSETS_REPLICAS, TRANSACTIONS_REPLICAS, SHARES_REPLICAS])
         .chain(SIZE_LIMITS)
-        .chain(REPLICATION);
-    let values = compared_keys().chain(own).filter_map(|key| {
-        let first = described.get(key)?.first();
+        .chain(INTER_BROKER_LISTENER_KEYS);
+
+    let values = compared_keys().chain(broker_keys).filter_map(|key| {
+        let effective = described.get(key)?.first();
         Some(Setting {
             key: key.to_owned(),
-            value: first.map(|layer| cut(&layer.value)).unwrap_or_default(),
-            is_in_file: first.is_some_and(|layer| layer.place == Place::File),
+            value: effective
+                .map(|layer| truncated(&layer.value))
+                .unwrap_or_default(),
+            is_in_file: effective.is_some_and(|layer| layer.place == Place::File),
             ..Setting::default()
         })
     });
-    let lines = described.values().filter_map(|layers| overridden(layers));
+
+    let overridden_properties = described.values().filter_map(|layers| overridden(layers));
     Settings {
         values: values.chain(voter_ids(described)).collect(),
-        overridden: lines.take(OVERRIDDEN_MAX).collect(),
+        overridden: overridden_properties.take(OVERRIDDEN_MAX).collect(),
         ..Settings::default()
     }
 }
 
-/// `None` if the broker has no such list, or one that Kafka would not have accepted.
+/// The pseudo config [`VOTER_IDS`]. `None` if the broker has no list of voters, or one that Kafka
+/// would not have accepted.
 fn voter_ids(described: &Layers) -> Option<Setting> {
-    let line = described.get(VOTERS)?.first()?;
+    let property = described.get(VOTERS)?.first()?;
 
     let mut ids = BTreeSet::new();
-    for entry in line.value.split(',') {
+    for entry in property.value.split(',') {
         let (id, _address) = entry.split_once('@')?;
         ids.insert(id.trim().parse::<i32>().ok()?);
     }
@@ -131,7 +145,7 @@ fn voter_ids(described: &Layers) -> Option<Setting> {
     (value.len() <= VALUE_CHARS_MAX).then(|| Setting {
         key: VOTER_IDS.to_owned(),
         value,
-        is_in_file: line.place == Place::File,
+        is_in_file: property.place == Place::File,
         ..Setting::default()
     })
 }
@@ -142,33 +156,36 @@ pub(crate) fn listed_voters(settings: &Settings) -> Option<BTreeSet<NodeId>> {
     ids.map(|id| id.parse().ok().map(NodeId)).collect()
 }
 
+/// The name of the broker's inter-broker listener.
 pub fn replication_listener(settings: &Settings) -> Option<&str> {
-    REPLICATION
+    INTER_BROKER_LISTENER_KEYS
         .iter()
         .filter_map(|key| settings.get(key))
         .find(|name| !name.is_empty())
 }
 
-/// The key and the value with which a broker finds the controllers.
+/// The config with which a broker finds the controllers, with its value.
 pub fn controllers(described: &Layers) -> Option<&Layer> {
-    let mut lines = CONTROLLERS
+    let mut configs = CONTROLLERS
         .iter()
         .filter_map(|key| described.get(*key)?.first());
-    lines.find(|line| !line.value.is_empty())
+    configs.find(|config| !config.value.is_empty())
 }
 
+/// The property of `server.properties` that a dynamic config overrides, if `layers` has both.
 fn overridden(layers: &[Layer]) -> Option<Overridden> {
     let winner = layers
         .first()
         .filter(|first| matches!(first.place, Place::Broker | Place::Cluster))?;
-    let line = layers.iter().find(|layer| layer.place == Place::File)?;
-    // The line for the whole broker still counts beside a value for one listener.
+    let property = layers.iter().find(|layer| layer.place == Place::File)?;
+
+    // A dynamic value for one listener does not replace a property for the whole broker.
     let is_of_listener = |layer: &Layer| layer.key.starts_with("listener.name.");
-    (is_of_listener(line) || !is_of_listener(winner)).then(|| Overridden {
-        key: cut(&line.key),
-        value: cut(&line.value),
-        winning_key: cut(&winner.key),
-        winning_value: cut(&winner.value),
+    (is_of_listener(property) || !is_of_listener(winner)).then(|| Overridden {
+        key: truncated(&property.key),
+        value: truncated(&property.value),
+        winning_key: truncated(&winner.key),
+        winning_value: truncated(&winner.value),
         is_of_cluster: winner.place == Place::Cluster,
         ..Overridden::default()
     })

@@ -7,26 +7,31 @@ use kraftd_core::types::format::clock;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Since {
     pub time: Timestamp,
-    /// Otherwise it may have begun earlier.
+    /// If false, the state may have begun before `time`.
     pub is_exact: bool,
 }
 
 impl Since {
     pub const fn exactly(time: Timestamp) -> Self {
-        let is_exact = true;
-        Self { time, is_exact }
+        Self {
+            time,
+            is_exact: true,
+        }
     }
 
     pub const fn at_least(time: Timestamp) -> Self {
-        let is_exact = false;
-        Self { time, is_exact }
+        Self {
+            time,
+            is_exact: false,
+        }
     }
 
-    /// ` since 21:55:10 UTC`, or nothing if the time is unknown.
+    /// A clause such as ` since 21:55:10 UTC`, or an empty string if the time is unknown.
     pub fn clause(since: Option<Self>, now: Timestamp) -> String {
-        since.map_or_else(String::new, |it| {
-            let bound = if it.is_exact { "" } else { "at least " };
-            format!(" since {bound}{}", clock(it.time, now))
-        })
+        let Some(since) = since else {
+            return String::new();
+        };
+        let bound = if since.is_exact { "" } else { "at least " };
+        format!(" since {bound}{}", clock(since.time, now))
     }
 }

@@ -9,6 +9,7 @@ use kraftd_core::types::{Offset, Timestamp};
 use super::broker_view::BrokerView;
 use crate::health::Applied;
 
+/// Where the metadata comes from, and how complete it is.
 #[derive(Clone, Debug, Default)]
 pub struct Source {
     pub kind: SourceKind,
@@ -17,7 +18,7 @@ pub struct Source {
     pub lacks_records: bool,
     /// The last offset of the metadata log that the image has.
     pub offset: Option<Offset>,
-    /// A feature level that this release does not know, as a clause.
+    /// A clause that names a feature level that this release of kraftd does not know.
     pub unknown_level: Option<String>,
     /// Why no broker at the addresses that the user has named could be queried.
     pub broker_failure: Option<Failure>,
@@ -28,15 +29,17 @@ pub enum SourceKind {
     /// The metadata log of a running cluster.
     #[default]
     Log,
-    /// A directory or a backup, which shows nothing of the present.
+    /// A metadata log directory or a backup, which shows nothing of the running cluster.
     Files {
         end: Applied,
         strays: Vec<Stray>,
-        /// That of a log directory. The space beside a backup says nothing about a node.
+        /// The volume of the log directory. `None` for a backup, whose volume says nothing about a
+        /// node.
         volume: Option<Volume>,
     },
+    /// The responses of brokers, with broker access only.
     Brokers(BrokerView),
-    /// The image is empty.
+    /// No metadata could be read, so the image is empty.
     Nothing,
 }
 
@@ -61,14 +64,14 @@ impl Source {
     }
 }
 
-/// `The files end at 21:55:10 UTC (offset 7)`
+/// A sentence such as `The metadata log ends at 21:55:10 UTC (offset 7)`, without a full stop.
 pub fn files_end(end: Applied, now: Timestamp) -> String {
-    match end.time.0 > 0 {
-        true => format!(
-            "The metadata log ends at {} (offset {})",
-            clock(end.time, now),
-            number(end.offset)
-        ),
-        false => "The metadata log has no timestamp".to_owned(),
+    if end.time.0 <= 0 {
+        return "The metadata log has no timestamp".to_owned();
     }
+    format!(
+        "The metadata log ends at {} (offset {})",
+        clock(end.time, now),
+        number(end.offset)
+    )
 }

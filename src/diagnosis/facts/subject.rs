@@ -17,25 +17,26 @@ use super::timeline::{BrokerEvent, Timeline};
 const RETIRED_MS: u64 = 3_600_000;
 /// A broker that is still fenced so long after its registration needs a look, even if it only
 /// recovers large logs.
-const START_MS: u64 = 300_000;
-/// So many starts within this time are a loop.
+const START_OVERDUE_MS: u64 = 300_000;
+/// This many starts within `RESTARTS_WINDOW_MS` count as a restart loop.
 const RESTARTS_MIN: usize = 4;
-const RESTARTS_MS: u64 = 1_800_000;
+const RESTARTS_WINDOW_MS: u64 = 1_800_000;
 
-/// A cluster at one offset.
+/// The input of all checks: a cluster at one offset of its metadata log.
 #[derive(Clone, Copy)]
 pub struct Subject<'a> {
-    /// Has the image.
+    /// The image, with its partition counts.
     pub counts: &'a Counts,
-    /// Ends at the offset of the image, or is empty.
+    /// The history up to the offset of the image. It is empty if no history was read.
     pub timeline: &'a Timeline,
     pub facts: &'a ClusterFacts,
-    /// The time of day, for the wording of times.
+    /// The wall-clock time, which decides how other times are worded.
     pub now: Timestamp,
-    /// The time until which the state is known to hold: `now`, or the end of files.
+    /// The time until which the state is known to hold: `now`, or the time of the last record if
+    /// the metadata comes from files.
     pub as_of: Timestamp,
     pub scope: Scope<'a>,
-    /// Lists and commands are not cut.
+    /// Whether lists and suggested commands are printed in full, and not truncated.
     pub lists_all: bool,
 }
 
@@ -48,34 +49,35 @@ impl<'a> Subject<'a> {
         &self.facts.quorum
     }
 
-    /// Why the scope names nothing, as a sentence.
+    /// A sentence for the user if the scope names a topic or a broker that does not exist.
     pub fn why_invalid(&self) -> Option<String> {
-        let is_known =
+        if !self.facts.source.has_metadata() {
+            return None;
+        }
+
+        let is_known_broker =
             |id| self.image().broker(NodeId(id)).is_some() || self.counts.brokers.contains_key(&id);
-        let sentence = match self.scope {
-            _ if !self.facts.source.has_metadata() => None,
-            Scope::Topic(name) if self.image().topic_by_name(name).is_none() => Some(format!(
-                "There is no topic '{}'; `kraftd history` shows whether it was deleted.",
-                kraftd_core::types::quote(name)
-            )),
-            Scope::Broker(id) if !is_known(id) => Some(format!(
-                "Broker {id} is not registered and has no replicas."
-            )),
-            _ => None,
-        }?;
-        let what = if matches!(self.scope, Scope::Topic(_)) {
-            "topic"
-        } else {
-            "broker"
+        let (what, sentence) = match self.scope {
+            Scope::Topic(name) if self.image().topic_by_name(name).is_none() => {
+                let sentence = format!(
+                    "There is no topic '{}'; `kraftd history` shows whether it was deleted.",
+                    kraftd_core::types::quote(name)
+                );
+                ("topic", sentence)
+            }
+            Scope::Broker(id) if !is_known_broker(id) => {
+                let sentence = format!("Broker {id} is not registered and has no replicas.");
+                ("broker", sentence)
+            }
+            _ => return None,
         };
-        let origin = self
-            .facts
-            .source
-            .broker_view()
-            .map(|view| view.origin(self.image()));
-        Some(origin.map_or(sentence, |origin| {
-            format!("No such {what} is visible. {origin}")
-        }))
+
+        // With broker access only, the image can be incomplete, so it does not prove an absence.
+        let Some(view) = self.facts.source.broker_view() else {
+            return Some(sentence);
+        };
+        let origin = view.origin(self.image());
+        Some(format!("No such {what} is visible. {origin}"))
     }
 
     pub(crate) const fn listed_max(&self) -> usize {
@@ -86,7 +88,7 @@ impl<'a> Subject<'a> {
         }
     }
 
-    /// Whether the scope has one of these brokers, or a replica on one.
+    /// Whether the scope includes one of these brokers, or a replica on one of them.
     pub(crate) fn concerns(&self, brokers: &[i32]) -> bool {
         match self.scope {
             Scope::Cluster => true,
@@ -99,7 +101,7 @@ impl<'a> Subject<'a> {
         }
     }
 
-    /// How many examples people get.
+    /// The most examples that a text for people lists.
     pub const fn examples_max(&self) -> usize {
         if self.lists_all {
             usize::MAX
@@ -108,6 +110,8 @@ impl<'a> Subject<'a> {
         }
     }
 
+    /// The partitions in the scope that need attention. Only the default survey of the whole
+    /// cluster is cached.
     pub(crate) fn survey(&self) -> Cow<'a, Survey> {
         match (self.scope, self.lists_all) {
             (Scope::Cluster, false) => Cow::Borrowed(self.counts.cached_survey()),
@@ -127,11 +131,12 @@ impl<'a> Subject<'a> {
     pub(crate) fn is_start_overdue(&self, id: i32) -> bool {
         matches!(
             self.timeline.broker_state(id),
-            Some((time, BrokerEvent::Registered)) if age_ms(time, self.as_of) >= START_MS
+            Some((time, BrokerEvent::Registered)) if age_ms(time, self.as_of) >= START_OVERDUE_MS
         )
     }
 
-    /// For the last event of a broker. Only the active controller knows of a crash.
+    /// The words that describe the last event of a broker. Only the active controller knows whether
+    /// the broker has crashed.
     pub fn words(&self, id: i32, event: BrokerEvent) -> &'static str {
         let has_crashed = self.quorum().has_note(NodeId(id), NoteKind::Crashed);
         match event {
@@ -140,7 +145,8 @@ impl<'a> Subject<'a> {
         }
     }
 
-    /// Since when the broker has had its present state, at least.
+    /// The time since which the broker is known to have had its present state. It may have had it
+    /// for longer.
     pub(crate) fn unchanged_since(&self, id: i32) -> Option<Timestamp> {
         match self.timeline.broker_state(id) {
             Some((time, _)) => Some(time),
@@ -154,21 +160,29 @@ impl<'a> Subject<'a> {
         let is_long = since.is_some_and(|time| age_ms(time, self.as_of) >= RETIRED_MS);
         self.image()
             .broker(NodeId(id))
-            .is_none_or(|it| it.fenced && is_long)
+            .is_none_or(|broker| broker.fenced && is_long)
     }
 
-    /// If the broker has often started in the last minutes: how often, and since when.
+    /// If the broker is in a restart loop, returns the number of its recent starts and the time of
+    /// the first.
     pub(crate) fn restarts(&self, id: i32) -> Option<(usize, Timestamp)> {
         let events = self.timeline.broker(id)?.events.iter();
-        let recent = events.filter(|it| age_ms(it.0, self.as_of) < RESTARTS_MS);
-        // Restarts after a controlled shutdown are an operator's.
-        let (mut starts, mut is_clean) = (Vec::new(), false);
+        let recent = events.filter(|(time, _)| age_ms(*time, self.as_of) < RESTARTS_WINDOW_MS);
+
+        // A start after a controlled shutdown does not count, because an operator has caused it.
+        let mut starts = Vec::new();
+        let mut follows_controlled_shutdown = false;
         for (time, event) in recent {
-            is_clean |= *event == BrokerEvent::BeganShutdown;
-            if *event == BrokerEvent::Registered && !std::mem::take(&mut is_clean) {
-                starts.push(*time);
+            match event {
+                BrokerEvent::BeganShutdown => follows_controlled_shutdown = true,
+                BrokerEvent::Registered if follows_controlled_shutdown => {
+                    follows_controlled_shutdown = false
+                }
+                BrokerEvent::Registered => starts.push(*time),
+                _ => {}
             }
         }
+
         (starts.len() >= RESTARTS_MIN).then(|| (starts.len(), starts[0]))
     }
 
@@ -177,7 +191,7 @@ impl<'a> Subject<'a> {
     }
 }
 
-/// `Broker 1 has` or `Brokers 1, 2 have`.
+/// The start of a sentence: `Broker 1 has` or `Brokers 1, 2 have`.
 pub(crate) fn brokers_have(ids: &[i32]) -> String {
     let names = examples(ids, ids.len());
     match ids {

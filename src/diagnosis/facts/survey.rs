@@ -28,9 +28,9 @@ pub(crate) enum Cause {
     Down(i32),
     /// The broker runs, but the directory of the replica is offline.
     Directory(i32),
-    /// All replicas run, but none may lead.
+    /// The partition is offline although all its replicas run, because none of them may lead.
     NoCandidate,
-    /// The replica runs, but is not in sync.
+    /// The replica on this broker runs, but is not in the ISR.
     Lagging(i32),
     /// Several followers run, but none is in sync with this leader.
     Unfollowed(i32),
@@ -41,19 +41,22 @@ pub(crate) enum Cause {
 /// The partitions in each [`Condition`].
 pub(crate) type Lists = [Listed; Condition::ALL.len()];
 
+/// The partitions that need attention, by condition and by cause.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Survey {
     pub(crate) affected: Lists,
-    /// A partition is listed under each of its causes, but only with its worst condition.
+    /// The partitions by cause. A partition is listed under each of its causes, but only with its
+    /// worst condition.
     pub(crate) causes: BTreeMap<Cause, Lists>,
-    /// Reassignments without a leader, or with a target that does not run.
+    /// The partitions whose reassignment is stuck: they have no leader, or a replica that it needs
+    /// does not run.
     pub(crate) stuck: Listed,
     /// Whether a partition lacks a replica, and its `min.insync.replicas` is only assumed.
     pub(crate) depends_on_assumed_min_isr: bool,
 }
 
 impl Survey {
-    /// Lists have at most `limit` entries.
+    /// Surveys those of `partitions` that are in `scope`. Each list has at most `limit` entries.
     pub(crate) fn of<'a>(
         image: &'a Image,
         partitions: impl Iterator<Item = FoundPartition<'a>>,
@@ -61,16 +64,20 @@ impl Survey {
         scope: Scope<'_>,
         limit: usize,
     ) -> Self {
-        let (mut survey, mut troubles) = (Self::default(), ByShape::default());
+        let mut survey = Self::default();
+        let mut troubles = ByShape::default();
+
         partitions
-            .filter(|found| !found.state.is_whole())
-            .for_each(|found| {
-                let min_isr = defaults.with_config(found.topic.config());
-                let trouble = troubles.get(found.state, min_isr.own, || match scope {
-                    Scope::Broker(id) if !found.state.has_replica(id) => Trouble::default(),
-                    _ => Trouble::of(image, found.state, min_isr),
+            .filter(|partition| !partition.state.is_whole())
+            .for_each(|partition| {
+                let min_isr = defaults.with_config(partition.topic.config());
+                let trouble = troubles.get(partition.state, min_isr.own, || match scope {
+                    Scope::Broker(id) if !partition.state.has_replica(id) => {
+                        PartitionTrouble::default()
+                    }
+                    _ => PartitionTrouble::of(image, partition.state, min_isr),
                 });
-                survey.add(trouble, found, limit);
+                survey.add(trouble, partition, limit);
 
                 let lacks_replica = trouble.conditions.iter().any(|condition| {
                     matches!(
@@ -79,84 +86,100 @@ impl Survey {
                     )
                 });
                 survey.depends_on_assumed_min_isr |=
-                    lacks_replica && min_isr.known_on_leader(found.state.leader()).is_none();
+                    lacks_replica && min_isr.known_on_leader(partition.state.leader()).is_none();
             });
         survey
     }
 
-    fn add(&mut self, trouble: &Trouble, found: FoundPartition<'_>, limit: usize) {
+    fn add(&mut self, trouble: &PartitionTrouble, partition: FoundPartition<'_>, limit: usize) {
         for condition in &trouble.conditions {
-            self.affected[*condition as usize].add(limit, found);
+            self.affected[*condition as usize].add(limit, partition);
         }
         for cause in &trouble.causes {
             self.causes.entry(*cause).or_default()[trouble.conditions[0] as usize]
-                .add(limit, found);
+                .add(limit, partition);
         }
         if trouble.is_stuck {
-            self.stuck.add(limit, found);
+            self.stuck.add(limit, partition);
         }
     }
 }
 
 /// What is wrong with one partition.
 #[derive(Default)]
-struct Trouble {
-    /// The worst first.
+struct PartitionTrouble {
+    /// The conditions that apply to the partition, the worst first.
     conditions: SmallVec<[Condition; 4]>,
-    /// Of the worst condition.
+    /// The causes of the worst condition.
     causes: SmallVec<[Cause; 4]>,
     is_stuck: bool,
 }
 
-impl Trouble {
+impl PartitionTrouble {
     fn of(image: &Image, partition: Partition<'_>, min_isr: MinIsr<'_>) -> Self {
         let mut conditions = SmallVec::from(Condition::ALL);
         conditions.retain(|condition| condition.applies(partition, min_isr));
-        let is_down = |id: &i32| !image.may_lead(partition, *id);
-        // A list that shrinks needs all its remaining replicas in sync.
-        let (adding, removing) = (partition.adding(), partition.removing());
+        let causes = match conditions.first() {
+            None | Some(Condition::Reassigning) => SmallVec::new(),
+            Some(_) => causes(image, partition),
+        };
+
+        // A reassignment needs the replicas that it adds. If it shrinks the replica list, it also
+        // needs all remaining replicas in the ISR.
+        let adding = partition.adding();
+        let removing = partition.removing();
         let is_needed = |id: &&i32| {
             adding.contains(id) || (adding.len() < removing.len() && !removing.contains(id))
         };
         let mut needed = partition.replicas().iter().filter(is_needed);
+        let is_down = |id: &i32| !image.may_lead(partition, *id);
+
         Self {
-            causes: match conditions.first() {
-                None | Some(Condition::Reassigning) => SmallVec::new(),
-                Some(_) => causes(image, partition),
-            },
+            causes,
             conditions,
             is_stuck: partition.reassigning() && (partition.leader() < 0 || needed.any(is_down)),
         }
     }
 }
 
+/// Why a partition is offline, or lacks replicas in its ISR.
 fn causes(image: &Image, partition: Partition<'_>) -> SmallVec<[Cause; 4]> {
     let is_offline = partition.leader() < 0;
     let missing = partition.replicas().iter().copied().filter(|id| {
         is_offline || !(partition.isr().contains(id) || partition.adding().contains(id))
     });
-    let (up, mut down): (SmallVec<[i32; 4]>, SmallVec<[i32; 4]>) =
+    let (running, mut down): (SmallVec<[i32; 4]>, SmallVec<[i32; 4]>) =
         missing.partition(|id| image.may_lead(partition, *id));
-    // Only the return of a candidate helps an offline partition.
+
+    // An offline partition waits only for the replicas that could be elected, if one of those is
+    // down.
     let candidates = [partition.isr(), partition.elr(), partition.last_known_elr()];
-    let is_candidate = |id: &i32| candidates.iter().any(|it| it.contains(id));
+    let is_candidate = |id: &i32| candidates.iter().any(|list| list.contains(id));
     if is_offline && down.iter().any(is_candidate) {
         down.retain(|id| is_candidate(id));
     }
-    if !is_offline && partition.isr().len() == 1 && down.is_empty() && up.len() > 1 {
+
+    // If several followers run and none of them is in sync, the likely cause is their leader.
+    if !is_offline && partition.isr().len() == 1 && down.is_empty() && running.len() > 1 {
         return smallvec![Cause::Unfollowed(partition.leader())];
     }
-    let lagging = up.into_iter().filter(|_| !is_offline);
-    let cause = |id| match ReplicaPhase::of(image, partition, id) {
+
+    let cause_at = |id| match ReplicaPhase::of(image, partition, id) {
         ReplicaPhase::Down(_) => Cause::Down(id),
         ReplicaPhase::DirectoryOffline => Cause::Directory(id),
         _ => Cause::Lagging(id),
     };
-    let mut causes = SmallVec::from_iter(down.into_iter().chain(lagging).map(cause));
+    let mut causes = SmallVec::from_iter(down.into_iter().map(cause_at));
+    // A running replica can lag only if there is a leader.
+    if !is_offline {
+        causes.extend(running.into_iter().map(cause_at));
+    }
+
     if causes.is_empty() {
-        causes.push(match is_offline {
-            true => Cause::NoCandidate,
-            false => Cause::Reassignment,
+        causes.push(if is_offline {
+            Cause::NoCandidate
+        } else {
+            Cause::Reassignment
         });
     }
     causes

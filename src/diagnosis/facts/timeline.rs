@@ -1,11 +1,9 @@
-//! The history that findings need, from the records of the log. Its size is limited.
+//! The history of brokers, partitions and ACLs that findings need, built from the records of the
+//! metadata log. Its size is limited.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::hash::Hash;
 use std::sync::Arc;
 
-use foldhash::quality::FixedState;
-use indexmap::IndexMap;
 use kraftd_core::controller::configs::min_isr::KEY as MIN_ISR;
 use kraftd_core::controller::partitions::partition_change::{NO_LEADER, NO_LEADER_CHANGE};
 use kraftd_core::image::configs;
@@ -25,14 +23,19 @@ use super::endings::Endings;
 use super::internal_topics::InternalTopics;
 use super::isr_order::IsrOrder;
 use super::producer_ids::Blocks;
+use super::recent_map::{ENTRIES_MIN, RecentMap};
 use super::since::Since;
 
-/// A map keeps at least this many entries, and at most twice as many.
-const ENTRIES_MIN: usize = 100_000;
-/// Events and ISR exits of one broker.
+/// The most entries in each map by broker or by topic id.
+const ENTRIES_MAX: usize = ENTRIES_MIN;
+/// The most events, and the most ISR exits, that are kept for one broker.
 const EVENTS_MAX: usize = 16;
-/// A follower that falls behind leaves its partitions one by one within this time.
-const EXIT_MS: i64 = 30_000;
+/// A follower that falls behind leaves its ISRs one by one. Exits within this time count as one.
+const SAME_EXIT_MS: i64 = 30_000;
+
+// The values of `leader_recovery_state` in a `PartitionChangeRecord` that change the state.
+const RECOVERED: i8 = 0;
+const RECOVERING: i8 = 1;
 
 /// A topic id and a partition index.
 pub(crate) type PartitionKey = (Uuid, i32);
@@ -43,18 +46,19 @@ pub enum BrokerEvent {
     Registered,
     Unfenced,
     BeganShutdown,
-    /// Fenced after a controlled shutdown.
+    /// The broker was fenced after a controlled shutdown.
     ShutDown,
-    /// Fenced while it led partitions.
+    /// The broker was fenced while it led partitions, so its heartbeats had stopped.
     FellSilent,
-    /// For a broker that leads nothing, a shutdown and silence write the same records.
+    /// The broker was fenced while it led nothing. A shutdown and missing heartbeats then write the
+    /// same records.
     Fenced,
     LostDirectory,
     Unregistered,
 }
 
 impl BrokerEvent {
-    /// The words after "broker 3".
+    /// The words that follow "broker 3" in a sentence about this event.
     pub const fn words(self) -> &'static str {
         match self {
             Self::Registered => "started",
@@ -69,141 +73,137 @@ impl BrokerEvent {
     }
 }
 
-/// The recent past of a broker, oldest first.
+/// The recent history of a broker, oldest first.
 #[derive(Clone, Debug, Default)]
 pub struct BrokerPast {
     pub events: VecDeque<(Timestamp, BrokerEvent)>,
-    /// Each time that it fell out of sync since its registration, with the first partition.
+    /// Each time that the broker fell out of sync since its registration, with the first partition
+    /// whose ISR it left.
     pub exits: VecDeque<(Timestamp, PartitionKey)>,
     directories: DirectoryHistory,
 }
 
 #[derive(Clone, Debug, Default)]
-struct PartitionPast {
+struct PartitionHistory {
     members: IsrOrder,
-    /// Since when the ISR has had at most so many members, as in [`Since`]; the largest size first.
-    sizes: SmallVec<[(u16, bool, Timestamp); 1]>,
-    rare: Option<Box<RarePast>>,
+    /// The present size of the ISR and the larger sizes from which it has shrunk, the largest
+    /// first.
+    sizes: SmallVec<[IsrSize; 1]>,
+    unusual: Option<Box<UnusualStates>>,
 }
 
+/// Since when the ISR of a partition has had at most `size` members.
+#[derive(Clone, Copy, Debug)]
+struct IsrSize {
+    size: u16,
+    /// If false, the ISR may have been this small before `time`. A [`Since`] in place of these two
+    /// fields would need more memory.
+    is_exact: bool,
+    time: Timestamp,
+}
+
+/// The states that few partitions are ever in, each with the time at which it began.
 #[derive(Clone, Debug, Default)]
-struct RarePast {
+struct UnusualStates {
     offline: Option<Timestamp>,
     reassigning: Option<Timestamp>,
     /// The eligible leader replicas, while the partition recovers from an unclean election.
     recovering: Option<Vec<i32>>,
 }
 
-impl PartitionPast {
+impl PartitionHistory {
     fn isr(&self) -> &[i32] {
-        &self.members.brokers()[..self.sizes.last().map_or(0, |it| it.0.into())]
+        let size = self.sizes.last().map_or(0, |present| present.size.into());
+        &self.members.brokers()[..size]
     }
 
-    /// Returns whether the change is an unclean election. The record marks such an election only if
-    /// the partition has recovered from the previous one.
+    /// Tracks the partition's recovery from an unclean election, and returns whether `change` is
+    /// such an election. The record marks one only if the partition has recovered from the previous
+    /// one.
     fn follow_recovery(&mut self, change: &PartitionChangeRecord) -> bool {
-        let eligible = self.rare.as_mut().and_then(|it| it.recovering.take());
-        let is_outsider = eligible.as_ref().is_some_and(|all| {
-            !all.contains(&change.leader) && !self.isr().contains(&change.leader)
+        // During a recovery, an election is unclean if the new leader was neither in the ISR nor an
+        // eligible leader replica.
+        let eligible = self
+            .unusual
+            .as_mut()
+            .and_then(|states| states.recovering.take());
+        let is_ineligible_leader = eligible.as_ref().is_some_and(|eligible| {
+            !eligible.contains(&change.leader) && !self.isr().contains(&change.leader)
         });
+
         let eligible = match change.leader_recovery_state {
-            0 => return false,
-            1 => Some(Vec::new()),
+            RECOVERED => return false,
+            RECOVERING => Some(Vec::new()),
             _ => eligible,
         };
-        if let Some(known) = eligible {
-            self.rare.get_or_insert_default().recovering =
-                change.eligible_leader_replicas.clone().or(Some(known));
+        if let Some(unchanged) = eligible {
+            self.unusual.get_or_insert_default().recovering =
+                change.eligible_leader_replicas.clone().or(Some(unchanged));
         }
-        change.leader >= 0 && (change.leader_recovery_state == 1 || is_outsider)
+        change.leader >= 0 && (change.leader_recovery_state == RECOVERING || is_ineligible_leader)
     }
 
-    /// `is_known`: the ISR was complete before, unless a change of it was seen.
-    fn set_isr(&mut self, isr: &[i32], time: Timestamp, is_known: bool) {
-        let is_exact = is_known || !self.sizes.is_empty();
+    /// Records a new ISR. `has_full_history` says that no change of the ISR was missed, so it was
+    /// complete until the first recorded one.
+    fn set_isr(&mut self, isr: &[i32], time: Timestamp, has_full_history: bool) {
         let size = u16::try_from(isr.len()).unwrap_or(u16::MAX);
-        let larger = self.sizes.partition_point(|it| it.0 > size);
-        let (_, is_exact, time) = *self.sizes.get(larger).unwrap_or(&(size, is_exact, time));
-        self.sizes.truncate(larger);
-        self.sizes.push((size, is_exact, time));
+        let larger_sizes = self.sizes.partition_point(|earlier| earlier.size > size);
+
+        let entry = match self.sizes.get(larger_sizes) {
+            // The ISR has not shrunk, so it has had at most this size since the earlier entry.
+            Some(&earlier) => IsrSize { size, ..earlier },
+            None => IsrSize {
+                size,
+                is_exact: has_full_history || !self.sizes.is_empty(),
+                time,
+            },
+        };
+        self.sizes.truncate(larger_sizes);
+        self.sizes.push(entry);
         self.members.set_isr(isr);
-    }
-}
-
-/// A map that forgets the entries that were not written for the longest time.
-#[derive(Clone, Debug, Default)]
-struct Recent<K, V> {
-    newer: IndexMap<K, V, FixedState>,
-    older: IndexMap<K, V, FixedState>,
-    newer_since: Option<Timestamp>,
-    /// Entries that were last written before this time are forgotten.
-    horizon: Option<Timestamp>,
-}
-
-impl<K: Hash + Eq, V: Clone + Default> Recent<K, V> {
-    fn get(&self, key: &K) -> Option<&V> {
-        self.newer.get(key).or_else(|| self.older.get(key))
-    }
-
-    fn entry(&mut self, key: K, time: Timestamp) -> &mut V {
-        if self.newer.len() >= ENTRIES_MIN {
-            std::mem::swap(&mut self.older, &mut self.newer);
-            self.newer.clear();
-            self.horizon = self.horizon.max(self.newer_since.replace(time));
-        }
-        // Growing in steps would leave as much memory behind.
-        if self.newer.len() == ENTRIES_MIN / 20 {
-            self.newer.reserve_exact(ENTRIES_MIN - self.newer.len());
-        }
-        let entry = self.newer.entry(key);
-        entry.or_insert_with_key(|key| self.older.get(key).cloned().unwrap_or_default())
-    }
-
-    /// The entry has missed a write at this time.
-    fn forget(&mut self, key: &K, time: Timestamp) {
-        for map in [&mut self.newer, &mut self.older] {
-            if !map.is_empty() {
-                map.swap_remove(key);
-            }
-        }
-        self.horizon = self.horizon.max(Some(time));
     }
 }
 
 /// When brokers, partitions and ACLs got into their state.
 #[derive(Clone, Debug, Default)]
 pub struct Timeline {
-    /// The first record after the last gap.
+    /// The offset and the time of the first record after the last gap.
     start: Option<(Offset, Timestamp)>,
     end: Offset,
     brokers: BTreeMap<i32, BrokerPast>,
-    /// Up to 25 MB. A copy of the timeline shares them until a partition changes.
-    partitions: Arc<Recent<PartitionKey, PartitionPast>>,
-    /// The last change of `min.insync.replicas` by topic; of the brokers under the empty name.
-    min_isr: Recent<String, Timestamp>,
-    acls: Recent<Uuid, Timestamp>,
+    /// The history of the partitions, which takes up to 25 MB. A clone of the timeline shares it
+    /// until a partition changes.
+    partitions: Arc<RecentMap<PartitionKey, PartitionHistory>>,
+    /// The time of the last change of `min.insync.replicas`, by topic name. The empty name stands
+    /// for the brokers' config.
+    min_isr: RecentMap<String, Timestamp>,
+    /// The time at which each ACL was added, by its id.
+    acls: RecentMap<Uuid, Timestamp>,
     /// The last unclean election of each topic, with its partition.
     pub(crate) unclean: BTreeMap<Uuid, (Timestamp, i32)>,
     /// The last rescue of each topic. Its election is not in `unclean`.
     pub(crate) rescues: BTreeMap<Uuid, (Timestamp, Rescue)>,
     /// The last partition of each topic whose only replica got a directory id while it was offline.
     pub(crate) directory_changes: BTreeMap<Uuid, (Timestamp, DirectoryChange)>,
-    /// How the comparisons have ended, but for rescues without a doubt.
+    /// The outcomes of replica comparisons, except those of rescues that left no doubt.
     pub(crate) endings: Endings,
     pub producers: Blocks,
-    /// What the previous record has announced.
-    announced: Option<Rescue>,
-    compared: Option<Comparison>,
+    /// The rescue that the previous record has announced.
+    announced_rescue: Option<Rescue>,
+    /// The replica comparison that the previous record has announced.
+    announced_comparison: Option<Comparison>,
     internal: InternalTopics,
-    /// Read on demand; see [`Self::wanted_baseline`].
+    /// The state from a snapshot, which is read on demand; see [`Self::wanted_baseline`].
     baseline: Option<Baseline>,
-    /// The time of a change of a leader, while only changes of partitions have followed it.
-    leader_moved: Option<Timestamp>,
+    /// The time of the last change of a partition's leader, as long as only partition changes have
+    /// followed it.
+    leader_changed_at: Option<Timestamp>,
     /// The epoch of the quorum's leader, and when it began.
     election: Option<(Epoch, Timestamp)>,
 }
 
-fn push<T>(list: &mut VecDeque<T>, item: T) {
+/// Appends an item, and drops the oldest one if the list is full.
+fn push_bounded<T>(list: &mut VecDeque<T>, item: T) {
     if list.len() == EVENTS_MAX {
         list.pop_front();
     }
@@ -211,23 +211,29 @@ fn push<T>(list: &mut VecDeque<T>, item: T) {
 }
 
 impl Timeline {
-    /// Adds the records of a batch below `until`. One that cannot be read counts as a gap.
+    /// Adds the records of a batch that are below `until`. A record that cannot be decoded counts
+    /// as a gap.
     pub fn add_batch(&mut self, batch: &Batch, until: Offset) {
         let time = batch.max_timestamp();
         if batch.is_control() {
             self.advance(batch.base_offset(), batch.end_offset(), time);
-            return self.elect(batch.epoch(), time);
+            self.elect(batch.epoch(), time);
+            return;
         }
-        for (offset, decoded) in batch.metadata_records().take_while(|it| it.0 < until) {
+
+        for (offset, decoded) in batch
+            .metadata_records()
+            .take_while(|(offset, _)| *offset < until)
+        {
             if let Ok(decoded) = decoded {
                 self.add(&decoded.record, offset, time);
             }
         }
     }
 
-    /// [`Self::add_batch`] for metadata records of which newer ones have displaced most. It forgets
-    /// the partitions with a routine change, which is many times faster than to follow them. Events
-    /// of brokers, outages, unclean elections and all else stay.
+    /// A faster [`Self::add_batch`] for old records, most of which newer ones have superseded. It
+    /// forgets each partition that has a routine change, which is many times faster than tracking
+    /// it. Broker events, outages, unclean elections and everything else are kept.
     pub fn skim_batch(&mut self, batch: &Batch) {
         let time = batch.max_timestamp();
         batch.records().visit_values(|offset, value| {
@@ -241,11 +247,12 @@ impl Timeline {
         });
     }
 
-    /// A routine change can still end an outage or a recovery, or be an announced election.
+    /// Whether a routine change can be skipped. It cannot if it may end an outage or a recovery, or
+    /// be an announced election.
     fn can_skip(&self, change: RoutineChange) -> bool {
-        let past = self.partitions.get(&(change.topic_id, change.partition_id));
-        let is_announced = self.announced.is_some() || self.compared.is_some();
-        !is_announced && past.is_none_or(|past| past.rare.is_none())
+        let history = self.partitions.get(&(change.topic_id, change.partition_id));
+        let is_announced = self.announced_rescue.is_some() || self.announced_comparison.is_some();
+        !is_announced && history.is_none_or(|history| history.unusual.is_none())
     }
 
     fn skip(&mut self, change: RoutineChange, offset: Offset, time: Timestamp) {
@@ -253,88 +260,108 @@ impl Timeline {
         let key = (change.topic_id, change.partition_id);
         Arc::make_mut(&mut self.partitions).forget(&key, time);
 
-        let has_moved = change.has_new_leader || self.leader_moved == Some(time);
-        self.leader_moved = has_moved.then_some(time);
+        let has_new_leader = change.has_new_leader || self.leader_changed_at == Some(time);
+        self.leader_changed_at = has_new_leader.then_some(time);
     }
 
-    /// Each epoch of the quorum begins with a control batch.
+    /// Notes the election of a quorum leader if `epoch` is new. Each epoch begins with a control
+    /// batch.
     pub(crate) fn elect(&mut self, epoch: Epoch, time: Timestamp) {
-        if self.election.is_none_or(|(known, _)| known != epoch) {
+        if self
+            .election
+            .is_none_or(|(last_epoch, _)| last_epoch != epoch)
+        {
             self.election = Some((epoch, time));
         }
     }
 
     /// Whether the quorum has elected a leader since the last event of this broker.
     pub(crate) fn precedes_leader(&self, broker: i32) -> bool {
-        let last = self.broker(broker).and_then(|it| it.events.back());
-        self.election
-            .is_some_and(|(_, time)| last.is_none_or(|(at, _)| *at < time))
+        let Some((_, elected_at)) = self.election else {
+            return false;
+        };
+        let last_event = self
+            .broker(broker)
+            .and_then(|history| history.events.back());
+        last_event.is_none_or(|(time, _)| *time < elected_at)
     }
 
     /// Adds the next record. After a gap in the offsets, the history begins anew.
     pub fn add(&mut self, record: &Record, offset: Offset, time: Timestamp) {
         self.advance(offset, offset.next(), time);
-        let moved = self.leader_moved.take().filter(|it| *it == time);
-        let announced = std::mem::replace(&mut self.announced, Rescue::of(record));
-        let compared = std::mem::replace(&mut self.compared, Comparison::of(record));
+
+        // A leader change, a rescue or a comparison in the preceding records applies only to the
+        // record that directly follows.
+        let follows_leader_change = self.leader_changed_at.take() == Some(time);
+        let rescue = std::mem::replace(&mut self.announced_rescue, Rescue::of(record));
+        let comparison = std::mem::replace(&mut self.announced_comparison, Comparison::of(record));
+
         match record {
-            Record::PartitionChange(it) => {
-                let has_moved = moved.is_some() || it.leader != NO_LEADER_CHANGE;
-                self.leader_moved = has_moved.then_some(time);
-                // The same record can end the outage.
-                self.note_directory_change(it, time);
-                if let Some(ended) = compared
-                    && ended.announces(it.topic_id, it.partition_id, it.leader)
-                    && (announced.is_none() || ended.doubt().is_some())
+            Record::PartitionChange(change) => {
+                let has_new_leader = follows_leader_change || change.leader != NO_LEADER_CHANGE;
+                self.leader_changed_at = has_new_leader.then_some(time);
+
+                // This needs the start of the partition's outage, which the same record can end.
+                self.note_directory_change(change, time);
+                if let Some(comparison) = comparison
+                    && comparison.announces(change.topic_id, change.partition_id, change.leader)
+                    && (rescue.is_none() || comparison.doubt().is_some())
                 {
-                    self.endings.add(ended, time);
+                    self.endings.add(comparison, time);
                 }
-                self.change_partition(it, time, announced);
+                self.change_partition(change, time, rescue);
             }
-            Record::Partition(it) if it.isr.len() < it.replicas.len() => {
-                let key = (it.topic_id, it.partition_id);
-                let past = Arc::make_mut(&mut self.partitions).entry(key, time);
-                past.set_isr(&it.isr, time, true);
+            Record::Partition(partition) if partition.isr.len() < partition.replicas.len() => {
+                let key = (partition.topic_id, partition.partition_id);
+                let history = Arc::make_mut(&mut self.partitions).entry(key, time);
+                history.set_isr(&partition.isr, time, true);
             }
-            Record::Topic(it) => self.internal.create(&it.name, it.topic_id, time),
+            Record::Topic(topic) => self.internal.create(&topic.name, topic.topic_id, time),
             Record::RemoveTopic(removed) => {
                 self.endings.forget(removed.topic_id);
                 let is_named = self.internal.delete(removed.topic_id, time);
-                if !is_named && !self.is_whole() {
+                if !is_named && !self.starts_at_offset_zero() {
                     self.internal.note_unnamed_deletion(offset);
                 }
             }
-            Record::RegisterBroker(new) => {
-                let is_whole = self.is_whole();
-                let directories = &mut self.broker_mut(new.broker_id).directories;
-                if is_whole {
+            Record::RegisterBroker(registration) => {
+                let starts_at_offset_zero = self.starts_at_offset_zero();
+                let directories = &mut self.broker_mut(registration.broker_id).directories;
+                if starts_at_offset_zero {
                     directories.begin_at_log_start();
                 }
-                directories.register(&new.log_dirs, offset, time);
-                self.note(new.broker_id, time, BrokerEvent::Registered);
+                directories.register(&registration.log_dirs, offset, time);
+                self.note_event(registration.broker_id, time, BrokerEvent::Registered);
             }
             Record::ProducerIds(block) => self.producers.add(time, block.broker_id),
-            Record::UnregisterBroker(it) => {
-                let directories = &mut self.broker_mut(it.broker_id).directories;
+            Record::UnregisterBroker(unregistration) => {
+                let directories = &mut self.broker_mut(unregistration.broker_id).directories;
                 directories.note_unregistration();
-                self.note(it.broker_id, time, BrokerEvent::Unregistered);
+                self.note_event(unregistration.broker_id, time, BrokerEvent::Unregistered);
             }
-            Record::FenceBroker(it) => self.note(it.id, time, BrokerEvent::Fenced),
-            Record::UnfenceBroker(it) => self.note(it.id, time, BrokerEvent::Unfenced),
-            Record::BrokerRegistrationChange(it) => self.change_broker(it, time, moved.is_some()),
-            Record::Config(it) if it.name == MIN_ISR => {
-                let topic = (it.resource_type == configs::TOPIC).then(|| it.resource_name.clone());
+            Record::FenceBroker(fencing) => self.note_event(fencing.id, time, BrokerEvent::Fenced),
+            Record::UnfenceBroker(unfencing) => {
+                self.note_event(unfencing.id, time, BrokerEvent::Unfenced)
+            }
+            Record::BrokerRegistrationChange(change) => {
+                self.change_broker(change, time, follows_leader_change)
+            }
+            Record::Config(config) if config.name == MIN_ISR => {
+                let topic =
+                    (config.resource_type == configs::TOPIC).then(|| config.resource_name.clone());
                 *self.min_isr.entry(topic.unwrap_or_default(), time) = time;
             }
-            Record::AccessControlEntry(it) => *self.acls.entry(it.id, time) = time,
+            Record::AccessControlEntry(acl) => *self.acls.entry(acl.id, time) = time,
             _ => {}
         }
     }
 
-    fn is_whole(&self) -> bool {
+    fn starts_at_offset_zero(&self) -> bool {
         self.start.is_some_and(|(first, _)| first == Offset::ZERO)
     }
 
+    /// Extends the history by the offsets from `first` to `end`. After a gap it begins anew, and
+    /// keeps only the times of the ACLs.
     fn advance(&mut self, first: Offset, end: Offset, time: Timestamp) {
         if self.start.is_none() || first != self.end {
             *self = Self {
@@ -346,98 +373,131 @@ impl Timeline {
         self.end = end;
     }
 
-    fn note(&mut self, broker: i32, time: Timestamp, event: BrokerEvent) {
-        let past = self.broker_mut(broker);
+    fn note_event(&mut self, broker: i32, time: Timestamp, event: BrokerEvent) {
+        let history = self.broker_mut(broker);
         if event == BrokerEvent::Registered {
-            past.exits.clear();
+            history.exits.clear();
         }
-        push(&mut past.events, (time, event));
+        push_bounded(&mut history.events, (time, event));
     }
 
     fn broker_mut(&mut self, id: i32) -> &mut BrokerPast {
-        if self.brokers.len() >= ENTRIES_MIN && !self.brokers.contains_key(&id) {
+        if self.brokers.len() >= ENTRIES_MAX && !self.brokers.contains_key(&id) {
             self.brokers.pop_first();
         }
         self.brokers.entry(id).or_default()
     }
 
-    fn change_broker(&mut self, it: &BrokerRegistrationChangeRecord, time: Timestamp, led: bool) {
-        let id = it.broker_id;
-        if !it.log_dirs.is_empty() {
+    /// Records the events of a changed registration. If `follows_leader_change` is set, partition
+    /// leaders have changed just before, so a broker that is fenced here was still leading.
+    fn change_broker(
+        &mut self,
+        change: &BrokerRegistrationChangeRecord,
+        time: Timestamp,
+        follows_leader_change: bool,
+    ) {
+        let id = change.broker_id;
+        if !change.log_dirs.is_empty() {
             self.broker_mut(id).directories.note_failed_directory();
-            self.note(id, time, BrokerEvent::LostDirectory);
+            self.note_event(id, time, BrokerEvent::LostDirectory);
         }
-        if it.in_controlled_shutdown == 1 {
-            self.note(id, time, BrokerEvent::BeganShutdown);
+        if change.in_controlled_shutdown == 1 {
+            self.note_event(id, time, BrokerEvent::BeganShutdown);
         }
-        let event = match (it.fenced, self.broker_state(id)) {
+
+        // In the record, `fenced` is 1 for a fencing, -1 for an unfencing, and 0 for no change.
+        let event = match (change.fenced, self.broker_state(id)) {
             (1, Some((_, BrokerEvent::BeganShutdown))) => BrokerEvent::ShutDown,
             // The Java controller fences such a broker again when its session ends.
             (1, Some((_, BrokerEvent::ShutDown))) => return,
-            (1, _) if led => BrokerEvent::FellSilent,
+            (1, _) if follows_leader_change => BrokerEvent::FellSilent,
             (1, _) => BrokerEvent::Fenced,
             (-1, _) => BrokerEvent::Unfenced,
             _ => return,
         };
-        self.note(id, time, event);
+        self.note_event(id, time, event);
     }
 
+    /// Records the election, the outage, the reassignment and the ISR that a partition change
+    /// shows.
     fn change_partition(
         &mut self,
-        it: &PartitionChangeRecord,
+        change: &PartitionChangeRecord,
         time: Timestamp,
-        announced: Option<Rescue>,
+        announced_rescue: Option<Rescue>,
     ) {
-        let key = (it.topic_id, it.partition_id);
-        let is_known = self.is_whole() && self.partitions.horizon.is_none();
-        let past = Arc::make_mut(&mut self.partitions).entry(key, time);
-        let is_unclean = past.follow_recovery(it);
-        let is_own = |rescue: &Rescue| rescue.announces(it.topic_id, it.partition_id, it.leader);
-        if let Some(rescue) = announced.filter(is_own) {
-            self.rescues.insert(it.topic_id, (time, rescue));
-            if self.rescues.len() > ENTRIES_MIN {
+        let key = (change.topic_id, change.partition_id);
+        let has_full_history = self.starts_at_offset_zero() && self.partitions.horizon.is_none();
+        let history = Arc::make_mut(&mut self.partitions).entry(key, time);
+
+        // The election of a rescue is recorded as a rescue, even if its record looks unclean.
+        let is_unclean = history.follow_recovery(change);
+        if let Some(rescue) = announced_rescue
+            && rescue.announces(change.topic_id, change.partition_id, change.leader)
+        {
+            self.rescues.insert(change.topic_id, (time, rescue));
+            if self.rescues.len() > ENTRIES_MAX {
                 self.rescues.pop_first();
             }
         } else if is_unclean {
-            self.unclean.insert(it.topic_id, (time, it.partition_id));
-            if self.unclean.len() > ENTRIES_MIN {
+            self.unclean
+                .insert(change.topic_id, (time, change.partition_id));
+            if self.unclean.len() > ENTRIES_MAX {
                 self.unclean.pop_first();
             }
         }
-        if it.leader == NO_LEADER {
-            past.rare
-                .get_or_insert_default()
-                .offline
-                .get_or_insert(time);
-        } else if let Some(rare) = past.rare.as_mut().filter(|_| it.leader != NO_LEADER_CHANGE) {
-            rare.offline = None;
+
+        if change.leader == NO_LEADER {
+            let states = history.unusual.get_or_insert_default();
+            states.offline.get_or_insert(time);
+        } else if change.leader != NO_LEADER_CHANGE
+            && let Some(states) = &mut history.unusual
+        {
+            states.offline = None;
         }
-        let moves = [&it.adding_replicas, &it.removing_replicas];
-        if moves.iter().any(|list| list.is_some()) {
-            let is_moving = moves.into_iter().flatten().any(|list| !list.is_empty());
-            past.rare.get_or_insert_default().reassigning = is_moving.then_some(time);
+
+        let reassignment = [&change.adding_replicas, &change.removing_replicas];
+        if reassignment.iter().any(|list| list.is_some()) {
+            let is_reassigning = reassignment
+                .into_iter()
+                .flatten()
+                .any(|list| !list.is_empty());
+            history.unusual.get_or_insert_default().reassigning = is_reassigning.then_some(time);
         }
-        let before = SmallVec::<[i32; 4]>::from_slice(past.isr());
-        if let Some(replicas) = &it.replicas {
-            past.members
-                .retain(|id| before.contains(id) || replicas.contains(id));
+
+        let old_isr = SmallVec::<[i32; 4]>::from_slice(history.isr());
+        if let Some(replicas) = &change.replicas {
+            history
+                .members
+                .retain(|id| old_isr.contains(id) || replicas.contains(id));
         }
-        let Some(isr) = &it.isr else { return };
-        past.set_isr(isr, time, is_known);
-        // A reassignment removes replicas on purpose.
-        let is_exit = |id: &i32| !isr.contains(id) && it.replicas.is_none();
-        for id in before.into_iter().filter(is_exit) {
-            let exits = &mut self.broker_mut(id).exits;
-            let is_new = |&(last, of): &(Timestamp, PartitionKey)| {
-                of == key || time.0.saturating_sub(last.0) > EXIT_MS
-            };
-            if exits.back().is_none_or(is_new) {
-                push(exits, (time, key));
+        let Some(isr) = &change.isr else { return };
+        history.set_isr(isr, time, has_full_history);
+
+        // A reassignment removes replicas from the ISR on purpose, so they have not fallen behind.
+        if change.replicas.is_none() {
+            for broker in old_isr.into_iter().filter(|id| !isr.contains(id)) {
+                self.note_isr_exit(broker, key, time);
             }
         }
     }
 
-    /// A broker creates the replicas of a missing directory anew, and reports their new place.
+    /// Records that a broker has left the ISR of a partition, unless that continues its previous
+    /// exit.
+    fn note_isr_exit(&mut self, broker: i32, key: PartitionKey, time: Timestamp) {
+        let exits = &mut self.broker_mut(broker).exits;
+
+        // To leave the same ISR again, the broker must have caught up in between.
+        let is_new_exit = exits.back().is_none_or(|&(last_time, last_key)| {
+            last_key == key || time.0.saturating_sub(last_time.0) > SAME_EXIT_MS
+        });
+        if is_new_exit {
+            push_bounded(exits, (time, key));
+        }
+    }
+
+    /// Notes a new directory id of the only replica of an offline partition. A broker creates the
+    /// replicas of a missing directory anew, and reports their new directory.
     fn note_directory_change(&mut self, change: &PartitionChangeRecord, time: Timestamp) {
         let Some(&[directory]) = change.directories.as_deref() else {
             return;
@@ -449,19 +509,19 @@ impl Timeline {
         let offline = self.offline_since((change.topic_id, change.partition_id));
         if let Some(offline) = offline
             && offline.is_exact
-            && self.directory_changes.len() < ENTRIES_MIN
+            && self.directory_changes.len() < ENTRIES_MAX
         {
-            let noted = DirectoryChange {
+            let directory_change = DirectoryChange {
                 partition: change.partition_id,
                 offline_since: offline.time,
                 time,
             };
             self.directory_changes
-                .insert(change.topic_id, (time, noted));
+                .insert(change.topic_id, (time, directory_change));
         }
     }
 
-    /// Whether `broker` has lost a directory in the outage of a changed replica.
+    /// The evidence that `broker` has lost a log directory in the outage that `change` has ended.
     pub(crate) fn directory_loss(
         &self,
         broker: i32,
@@ -482,19 +542,21 @@ impl Timeline {
         self.internal.first_creation(name, self.baseline.as_ref())
     }
 
-    /// If only a snapshot can tell a loss from a harmless change: the lowest end offset that this
-    /// snapshot may have. The oldest such snapshot explains most records. Reading one is expensive,
-    /// so a history without such a change asks for none.
+    /// Asks for a snapshot if only that can tell a loss from a harmless change, and returns the
+    /// lowest end offset that the snapshot may have.
+    ///
+    /// The oldest such snapshot explains most records. Reading one is expensive, so a history
+    /// without such a change asks for none.
     pub fn wanted_baseline(&self) -> Option<Offset> {
         let has_suspicion =
             !self.directory_changes.is_empty() || self.internal.has_suspected_deletion();
-        if !has_suspicion || self.is_whole() || self.baseline.is_some() {
+        if !has_suspicion || self.starts_at_offset_zero() || self.baseline.is_some() {
             return None;
         }
         self.start.map(|(offset, _)| offset)
     }
 
-    /// Answers [`Self::wanted_baseline`].
+    /// Provides the snapshot that [`Self::wanted_baseline`] has asked for.
     pub fn set_baseline(&mut self, baseline: Baseline) {
         self.baseline = Some(baseline);
     }
@@ -504,12 +566,12 @@ impl Timeline {
         self.start
     }
 
-    /// The end of the records that were added, exclusive.
+    /// The end offset of the records that were added, exclusive.
     pub const fn end(&self) -> Offset {
         self.end
     }
 
-    /// The start of a state that no record of the history began.
+    /// Since when a state has held at least, if no record of the history began it.
     pub fn before_start(&self) -> Option<Since> {
         self.start.map(|(_, time)| Since::at_least(time))
     }
@@ -528,19 +590,22 @@ impl Timeline {
         events.rfind(|(_, event)| *event != BrokerEvent::LostDirectory)
     }
 
-    fn of_partition(
+    /// The start of a partition's state as `read` finds it. Without a record of it, the state is at
+    /// least as old as the part of the history that is remembered.
+    fn partition_state_since(
         &self,
         key: PartitionKey,
-        read: impl FnOnce(&PartitionPast) -> Option<Since>,
+        read: impl FnOnce(&PartitionHistory) -> Option<Since>,
     ) -> Option<Since> {
-        let found = self.partitions.get(&key).and_then(read);
+        let recorded = self.partitions.get(&key).and_then(read);
         let forgotten = self.partitions.horizon.map(Since::at_least);
-        found.or(forgotten).or_else(|| self.before_start())
+        recorded.or(forgotten).or_else(|| self.before_start())
     }
 
-    /// The replicas that the history shows in the ISR, the latest first.
+    /// The order in which the replicas of a partition have left its ISR, as far as the history
+    /// shows it.
     pub(crate) fn last_in_sync(&self, key: PartitionKey) -> Option<&IsrOrder> {
-        self.partitions.get(&key).map(|past| &past.members)
+        self.partitions.get(&key).map(|history| &history.members)
     }
 
     /// The last election in the topic whose leader may have lacked committed messages.
@@ -550,21 +615,32 @@ impl Timeline {
         unclean.max(rescued).max(self.endings.last_doubt(topic_id))
     }
 
-    /// For a partition that is offline.
+    /// Since when a partition has been offline. The caller must know that it is.
     pub fn offline_since(&self, key: PartitionKey) -> Option<Since> {
-        self.of_partition(key, |it| it.rare.as_ref()?.offline.map(Since::exactly))
+        self.partition_state_since(key, |history| {
+            history.unusual.as_ref()?.offline.map(Since::exactly)
+        })
     }
 
-    /// For a partition that is being reassigned.
+    /// Since when a partition has been in a reassignment. The caller must know that it is.
     pub fn reassigning_since(&self, key: PartitionKey) -> Option<Since> {
-        self.of_partition(key, |it| it.rare.as_ref()?.reassigning.map(Since::exactly))
+        self.partition_state_since(key, |history| {
+            history.unusual.as_ref()?.reassigning.map(Since::exactly)
+        })
     }
 
-    /// For a partition that has fewer than `size` replicas in sync.
+    /// Since when a partition has had fewer than `size` replicas in its ISR. The caller must know
+    /// that it has.
     pub fn isr_below_since(&self, key: PartitionKey, size: usize) -> Option<Since> {
-        self.of_partition(key, |history| {
-            let &(_, is_exact, time) = history.sizes.iter().find(|it| usize::from(it.0) < size)?;
-            Some(Since { time, is_exact })
+        self.partition_state_since(key, |history| {
+            let entry = history
+                .sizes
+                .iter()
+                .find(|entry| usize::from(entry.size) < size)?;
+            Some(Since {
+                time: entry.time,
+                is_exact: entry.is_exact,
+            })
         })
     }
 
@@ -647,17 +723,5 @@ mod tests {
         assert_eq!(timeline.isr_below_since(key(2), 3), Some(forgotten));
         let event = (Timestamp(2), BrokerEvent::FellSilent);
         assert_eq!(timeline.broker_state(1), Some(event));
-    }
-
-    #[test]
-    fn oldest_entries_are_forgotten_and_the_horizon_says_so() {
-        let mut recent = Recent::<usize, bool>::default();
-        for key in 0..=2 * ENTRIES_MIN {
-            assert_eq!(recent.horizon, None);
-            *recent.entry(key, Timestamp(key as i64)) = true;
-        }
-        assert_eq!(recent.horizon, Some(Timestamp(ENTRIES_MIN as i64)));
-        assert_eq!(recent.get(&(ENTRIES_MIN - 1)), None);
-        assert!(*recent.entry(ENTRIES_MIN, Timestamp(0)));
     }
 }

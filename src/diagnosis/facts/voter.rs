@@ -1,5 +1,5 @@
-//! What one controller has told of itself and of the quorum. A part that it has denied, or that
-//! Java does not report, stays empty.
+//! What one controller has reported of itself and of the quorum. A field stays empty if the
+//! controller has denied the request, or is a Java controller that does not report it.
 
 use std::collections::BTreeMap;
 
@@ -9,31 +9,33 @@ use kraftd_core::types::{ErrorCode, HostPort, NodeId};
 
 use super::settings::ControllerSettings;
 
-/// The result for one address.
+/// The result of querying the controller at one address.
 #[derive(Clone, Debug)]
 pub struct Answer {
     pub address: HostPort,
     pub way: Way,
     pub view: Result<VoterFacts, Reason>,
-    /// See [`super::node::Heard::returned_ms`]. A command has not watched the controller.
+    /// How long ago this node saw the controller come back; see
+    /// [`super::node::Heard::returned_ms`]. Always `None` for a command.
     pub returned_ms: Option<u64>,
 }
 
-/// How this process has come to an answer.
+/// How this process has found or reached a controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
     /// The user has named the address.
     Given,
     /// Another controller has named the address.
     Advertised,
-    /// A broker has passed the request on to the leader.
+    /// A broker has forwarded the request to the leader.
     Forwarded,
-    /// A running node keeps asking this voter.
+    /// A running node queries this voter periodically.
     Watched(NodeId),
 }
 
 impl Answer {
-    /// Other reasons for a missing view say nothing about the node.
+    /// The failed call, if that is why there is no view. Other reasons say nothing about the node's
+    /// health.
     pub const fn failure(&self) -> Option<&FailedCall> {
         match &self.view {
             Err(Reason::Failed(call)) => Some(call),
@@ -45,25 +47,44 @@ impl Answer {
 /// An address, and the node that is expected there.
 pub type Target = (HostPort, Option<NodeId>);
 
+/// The software that a controller runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Implementation {
+    Kraftd,
+    Java,
+}
+
+impl Implementation {
+    /// The implementation's name in tables and JSON.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Kraftd => "kraftd",
+            Self::Java => "Java",
+        }
+    }
+}
+
+/// One controller's view of itself and of the quorum.
 #[derive(Clone, Debug, Default)]
 pub struct VoterFacts {
     pub id: Option<NodeId>,
     pub cluster_id: Option<String>,
-    /// The finalized features.
+    /// The finalized level of each feature.
     pub levels: BTreeMap<String, i16>,
-    /// Its epoch and leader.
+    /// The epoch and the leader that the controller knows.
     pub hint: Option<LeaderHint>,
-    /// Its voter set; empty if unknown.
+    /// The voter set that the controller knows. Empty if it has not reported one.
     pub voters: Vec<VoterView>,
+    /// The addresses of the registered controllers.
     pub registered: BTreeMap<NodeId, HostPort>,
-    /// Its bootstrap servers.
+    /// The controller's bootstrap servers.
     pub servers: Vec<HostPort>,
     pub settings: Option<ControllerSettings>,
-    /// Only of a leader.
+    /// The DescribeQuorum response with the progress of all replicas. Only the leader has one.
     pub replication: Option<DescribeQuorumResponse>,
-    /// Only of kraftd.
+    /// The status that a kraftd controller reports of itself. A Java controller has none.
     pub own: Option<LocalStatus>,
-    /// The operations on the cluster that it denied.
+    /// The ACL operations on the cluster that the controller has denied to this principal.
     pub denied: Vec<&'static str>,
 }
 
@@ -73,41 +94,44 @@ pub fn address_of(endpoint: &(String, u16)) -> HostPort {
 }
 
 impl VoterFacts {
-    pub fn add_own(&mut self, own: LocalStatus) {
-        self.id = Some(own.key.id);
-        self.cluster_id = Some(own.cluster_id.clone());
-        self.hint = Some(own.hint.clone());
-        self.voters.clone_from(&own.voters);
-        if !own.report.settings.is_empty() {
-            self.settings = Some(own.report.settings.clone());
+    /// Adds the status that a kraftd controller has reported of itself.
+    pub fn add_own(&mut self, status: LocalStatus) {
+        self.id = Some(status.key.id);
+        self.cluster_id = Some(status.cluster_id.clone());
+        self.hint = Some(status.hint.clone());
+        self.voters.clone_from(&status.voters);
+        if !status.report.settings.is_empty() {
+            self.settings = Some(status.report.settings.clone());
         }
-        self.own = Some(own);
+        self.own = Some(status);
     }
 
     /// Adds a response to DescribeQuorum from the controller at `address`.
     pub fn add_response(&mut self, mut response: DescribeQuorumResponse, address: &HostPort) {
-        if let Some(own) = response.local_status.take() {
-            self.add_own(*own);
+        if let Some(status) = response.local_status.take() {
+            self.add_own(*status);
         }
         if response.error == RaftError::None {
             self.add_replication(response, address);
         }
     }
 
-    /// The answer of a leader whose response has come through `broker`.
+    /// The leader's answer, from a response that `broker` has forwarded. `None` if the response has
+    /// an error or no leader.
     pub fn forwarded(response: DescribeQuorumResponse, broker: &HostPort) -> Option<Answer> {
-        let leader = response
-            .hint
-            .leader
-            .filter(|_| response.error == RaftError::None)?;
+        if response.error != RaftError::None {
+            return None;
+        }
+        let leader = response.hint.leader?;
+
         let mut view = Self::default();
         view.add_response(response, broker);
-        let own = view
+        let leader_target = view
             .targets()
             .into_iter()
             .find(|(_, id)| *id == Some(leader));
         Some(Answer {
-            address: own.map_or_else(|| broker.clone(), |(address, _)| address),
+            address: leader_target.map_or_else(|| broker.clone(), |(address, _)| address),
             way: Way::Forwarded,
             view: Ok(view),
             returned_ms: None,
@@ -116,31 +140,47 @@ impl VoterFacts {
 
     /// Adds the response of a leader at `address`.
     fn add_replication(&mut self, quorum: DescribeQuorumResponse, address: &HostPort) {
+        // The status of a kraftd controller has already provided these fields.
         if self.own.is_none() {
-            // The leader's own endpoint shows which listener this is.
-            let own = self.hint.as_ref().and_then(|it| it.endpoint.as_ref());
-            let own = own.map_or_else(|| address.clone(), address_of);
-            let all = || quorum.nodes.iter().flat_map(|node| &node.endpoints);
-            let listener = all().find(|(_, host, port)| (host, *port) == (&own.host, own.port));
-            // Static voters have only the first listener.
-            let has_one = self.hint.is_none() || self.voters.iter().any(|it| it.endpoint.is_some());
-            let listener = listener.or_else(|| all().next().filter(|_| has_one));
-            let endpoint_of = |key| {
-                let (wanted, ..) = listener?;
-                let node = quorum.nodes.iter().find(|node| node.key == key)?;
-                let (_, host, port) = node.endpoints.iter().find(|it| it.0 == *wanted)?;
-                Some((host.clone(), *port))
-            };
-            let voters = quorum.voters.iter().map(|voter| VoterView {
-                key: voter.key,
-                endpoint: endpoint_of(voter.key),
-                silent_ms: None,
-            });
-            self.voters = voters.collect();
+            self.voters = self.voters_in(&quorum, address);
             self.id = quorum.hint.leader;
             self.hint = Some(quorum.hint.clone());
         }
         self.replication = Some(quorum);
+    }
+
+    /// The voters in the response of the leader at `address`, with their endpoints on the listener
+    /// that this process uses.
+    fn voters_in(&self, quorum: &DescribeQuorumResponse, address: &HostPort) -> Vec<VoterView> {
+        // The leader's own endpoint shows which listener this is.
+        let leader_endpoint = self.hint.as_ref().and_then(|hint| hint.endpoint.as_ref());
+        let leader = leader_endpoint.map_or_else(|| address.clone(), address_of);
+        let endpoints = || quorum.nodes.iter().flat_map(|node| &node.endpoints);
+        let mut listener =
+            endpoints().find(|(_, host, port)| *host == leader.host && *port == leader.port);
+
+        // Static voters have endpoints only on the first listener.
+        let may_use_first =
+            self.hint.is_none() || self.voters.iter().any(|voter| voter.endpoint.is_some());
+        if listener.is_none() && may_use_first {
+            listener = endpoints().next();
+        }
+
+        let endpoint_of = |key| {
+            let (listener_name, ..) = listener?;
+            let node = quorum.nodes.iter().find(|node| node.key == key)?;
+            let (_, host, port) = node
+                .endpoints
+                .iter()
+                .find(|(name, ..)| name == listener_name)?;
+            Some((host.clone(), *port))
+        };
+        let voters = quorum.voters.iter().map(|voter| VoterView {
+            key: voter.key,
+            endpoint: endpoint_of(voter.key),
+            silent_ms: None,
+        });
+        voters.collect()
     }
 
     pub fn note_denial(&mut self, code: ErrorCode, operation: &'static str) {
@@ -149,50 +189,59 @@ impl VoterFacts {
         }
     }
 
-    /// The controllers that it names.
+    /// The addresses of all controllers that this one names: the voters, the leader and the
+    /// registered controllers. Its bootstrap servers count only if it knows no voters.
     pub fn targets(&self) -> Vec<Target> {
-        let voters = self.voters.iter().map(|it| (&it.endpoint, Some(it.key.id)));
-        let leader = self.hint.iter().map(|it| (&it.endpoint, it.leader));
-        let named = voters.chain(leader);
-        let named = named.filter_map(|(it, id)| Some((address_of(it.as_ref()?), id)));
+        let voters = self
+            .voters
+            .iter()
+            .map(|voter| (&voter.endpoint, Some(voter.key.id)));
+        let leader = self.hint.iter().map(|hint| (&hint.endpoint, hint.leader));
+        let mut targets: Vec<Target> = voters
+            .chain(leader)
+            .filter_map(|(endpoint, id)| Some((address_of(endpoint.as_ref()?), id)))
+            .collect();
+
         let registered = self.registered.iter();
-        let registered = registered.map(|(id, it)| (it.clone(), Some(*id)));
-        let servers = self.servers.iter().filter(|_| self.voters.is_empty());
-        let servers = servers.map(|it| (it.clone(), None));
-        named.chain(registered).chain(servers).collect()
+        targets.extend(registered.map(|(id, address)| (address.clone(), Some(*id))));
+
+        if self.voters.is_empty() {
+            targets.extend(self.servers.iter().map(|address| (address.clone(), None)));
+        }
+        targets
     }
 
-    /// Only kraftd adds its own view to DescribeQuorum, which needs a permission.
-    pub fn implementation(&self) -> Option<&'static str> {
-        match self.own {
-            Some(_) => Some("kraftd"),
-            None => (!self.denied.contains(&"DESCRIBE")).then_some("Java"),
+    /// The software that the controller runs. Only kraftd adds its status to a DescribeQuorum
+    /// response, so the result is `None` if that request was denied.
+    pub fn implementation(&self) -> Option<Implementation> {
+        if self.own.is_some() {
+            Some(Implementation::Kraftd)
+        } else if self.denied.contains(&"DESCRIBE") {
+            None
+        } else {
+            Some(Implementation::Java)
         }
     }
 
+    /// Why the controller's volume or topic digest is unknown. `None` if both are known.
     pub(super) fn storage_gap(&self) -> Option<Reason> {
-        match self
-            .own
-            .as_ref()
-            .map(|own| &own.report)
-            .filter(|report| !report.settings.is_empty())
-        {
-            Some(report) => report
-                .volume
-                .and(report.topics)
-                .is_none()
-                .then_some(Reason::Unanswered),
-            None => Some(Reason::Unsupported),
-        }
+        let report = match &self.own {
+            Some(status) if !status.report.settings.is_empty() => &status.report,
+            _ => return Some(Reason::Unsupported),
+        };
+        let is_incomplete = report.volume.is_none() || report.topics.is_none();
+        is_incomplete.then_some(Reason::Unanswered)
     }
 
+    /// Why the controller's configs are unknown. `None` if they are known.
     pub(super) fn settings_gap(&self) -> Option<Reason> {
-        self.settings
-            .is_none()
-            .then(|| match self.denied.contains(&"DESCRIBE_CONFIGS") {
-                true => Reason::Denied(Right::DescribeConfigs),
-                false => Reason::Unanswered,
-            })
+        if self.settings.is_some() {
+            None
+        } else if self.denied.contains(&"DESCRIBE_CONFIGS") {
+            Some(Reason::Denied(Right::DescribeConfigs))
+        } else {
+            Some(Reason::Unanswered)
+        }
     }
 
     /// The finalized level of a feature.
@@ -208,10 +257,13 @@ impl VoterFacts {
         self.hint.as_ref()?.leader
     }
 
-    /// Java reports it only as the leader.
+    /// The controller's high watermark. A Java controller reports it only while it leads.
     pub fn high_watermark(&self) -> Option<i64> {
-        let own = self.own.as_ref().map(|it| it.high_watermark);
-        let reported = own.or_else(|| self.replication.as_ref().map(|it| it.high_watermark));
-        reported.filter(|it| *it >= 0)
+        let from_status = self.own.as_ref().map(|status| status.high_watermark);
+        let from_response = self
+            .replication
+            .as_ref()
+            .map(|response| response.high_watermark);
+        from_status.or(from_response).filter(|offset| *offset >= 0)
     }
 }

@@ -9,49 +9,62 @@ use kraftd_core::types::{BrokerEpoch, Instant, NodeId, Uuid};
 use super::job::{Ends, Pace, Probe, Task};
 use crate::facts::layout::THROTTLED;
 
-/// So many replicas of a group are measured, at so many leaders.
+/// The most replicas of one group that are measured.
 const SAMPLE_MAX: usize = 200;
+/// The most leaders that are queried for one group.
 const LEADERS_MAX: usize = 8;
-/// A search for such replicas reads all partitions, so the next one waits 1 ms for so many.
-const ROWS_PER_MS: usize = 20;
+/// A search for lagging replicas can read all partitions, so the backoff before the next search
+/// grows with the cluster: by 1 ms for this many partitions.
+const PARTITIONS_PER_BACKOFF_MS: usize = 20;
+/// The least time between two rounds of queries.
+const ROUND_INTERVAL_MS: u64 = 900;
+/// The most followers that one round queries, for a command and for a running node.
+const QUICK_FOLLOWERS_MAX: usize = 12;
+const STEADY_FOLLOWERS_MAX: usize = 3;
+/// The time over which the rate of a follower is computed.
 const WINDOW_MS: u64 = 60_000;
-/// A working follower fetches twice a second.
+/// A follower is stuck if it has not advanced for this long. A working one fetches twice a second.
 pub(crate) const STUCK_MS: u64 = 12_000;
-/// A throttle lets a follower copy in bursts.
+/// A throttled follower copies in bursts, so it is stuck only after this longer time.
 const STUCK_IF_THROTTLED_MS: u64 = 60_000;
-/// Older results are not reported.
-const VALID_MS: u64 = 30_000;
+/// A measurement that is older than this is not reported.
+const RESULT_AGE_MS_MAX: u64 = 30_000;
 
+/// A follower's log end offset, and how far it is behind the leader's.
 #[derive(Clone, Copy)]
-struct Position {
+struct ReplicaPosition {
     end: i64,
     lag: i64,
 }
 
-/// Sums since the first measurement.
+/// The progress of a group from its first measurement until `time`, in messages.
 #[derive(Clone, Copy, Default)]
-struct Total {
-    at: Instant,
+struct ProgressTotals {
+    time: Instant,
     copied: i64,
+    /// By how much the lag has shrunk. It is negative if the lag has grown.
     gained: i64,
 }
 
 /// The lagging replicas of one broker, or those that reassignments add to it.
 #[derive(Default)]
-struct Group {
+struct ReplicaGroup {
     epoch: BrokerEpoch,
-    /// `None` until both the follower and its leader have reported the replica.
-    sample: BTreeMap<PartitionKey, Option<Position>>,
-    /// The replicas outside of the sample.
-    others: usize,
+    /// The replicas that are measured. A position is `None` until both the follower and its leader
+    /// have reported the replica.
+    sample: BTreeMap<PartitionKey, Option<ReplicaPosition>>,
+    /// The number of the group's replicas that are not in the sample.
+    unsampled: usize,
     is_throttled: bool,
-    totals: VecDeque<Total>,
+    /// The totals after each measurement in the last [`WINDOW_MS`], oldest first.
+    totals: VecDeque<ProgressTotals>,
+    /// When a replica of the sample last made progress.
     advanced_at: Option<Instant>,
 }
 
-impl Group {
+impl ReplicaGroup {
     fn idle_ms(&self) -> Option<u64> {
-        Some(self.totals.back()?.at.since(self.advanced_at?))
+        Some(self.totals.back()?.time.since(self.advanced_at?))
     }
 
     fn has_copied(&self) -> bool {
@@ -77,19 +90,53 @@ impl Group {
             STUCK_MS
         }
     }
+
+    fn progress(&self, broker: i32, is_move: bool, now: Instant) -> Option<Progress> {
+        if self.is_lag_unknown() {
+            return None;
+        }
+
+        let first = self.totals.front()?;
+        let last = self.totals.back()?;
+        let idle_ms = self.idle_ms()?;
+        if last.time <= first.time || now.since(last.time) >= RESULT_AGE_MS_MAX {
+            return None;
+        }
+
+        // The sample stands for all replicas of the group.
+        let sampled = self.sample.len().max(1) as i64;
+        let extrapolate =
+            |value: i64| value.saturating_mul(sampled + self.unsampled as i64) / sampled;
+        Some(Progress {
+            broker,
+            epoch: self.epoch.0,
+            is_move,
+            lag: extrapolate(self.lag()),
+            copied: extrapolate(last.copied - first.copied),
+            gained: extrapolate(last.gained.saturating_sub(first.gained)),
+            span_ms: last.time.since(first.time).cast_signed(),
+            idle_ms: idle_ms.cast_signed(),
+            is_stuck: idle_ms >= self.stuck_ms(),
+            ..Progress::default()
+        })
+    }
 }
 
+/// Measures how the followers outside of the ISR catch up.
 #[derive(Default)]
 pub(super) struct CatchUp {
-    /// By broker, and whether the replicas are new.
-    groups: BTreeMap<(i32, bool), Group>,
+    /// The groups by broker id, and by whether reassignments add their replicas.
+    groups: BTreeMap<(i32, bool), ReplicaGroup>,
     next_search: Instant,
     next_round: Instant,
-    previous: i32,
+    /// The follower that was queried last. The next round continues after it.
+    last_queried: i32,
 }
 
-fn lags(image: &Image, found: FoundPartition<'_>, id: i32) -> bool {
-    let state = found.state;
+/// Whether broker `id` has a replica of the partition that is not in the ISR, although it could
+/// fetch from a leader.
+fn is_lagging(image: &Image, partition: FoundPartition<'_>, id: i32) -> bool {
+    let state = partition.state;
     state.leader() >= 0
         && state.has_replica(id)
         && !state.isr().contains(&id)
@@ -97,47 +144,72 @@ fn lags(image: &Image, found: FoundPartition<'_>, id: i32) -> bool {
 }
 
 impl CatchUp {
-    fn search(&mut self, image: &Image, hidden: &BTreeSet<Uuid>) {
-        let mut leaders = BTreeMap::<_, BTreeSet<i32>>::new();
+    /// Finds the lagging replicas, and adds them to the samples of their groups as far as those
+    /// have space.
+    fn find_lagging_replicas(&mut self, image: &Image, hidden: &BTreeSet<Uuid>) {
         for group in self.groups.values_mut() {
-            (group.others, group.is_throttled) = (0, false);
+            group.unsampled = 0;
+            group.is_throttled = false;
         }
+
+        let mut leaders_by_group = BTreeMap::<_, BTreeSet<i32>>::new();
         let partitions = image.partitions_not_whole();
-        for found in partitions.filter(|found| !hidden.contains(&found.topic.id())) {
-            for &id in found
-                .state
-                .replicas()
-                .iter()
-                .filter(|id| lags(image, found, **id))
-            {
-                let name = (id, found.state.adding().contains(&id));
-                let (group, leaders) = (
-                    self.groups.entry(name).or_default(),
-                    leaders.entry(name).or_default(),
-                );
+        for partition in partitions.filter(|partition| !hidden.contains(&partition.topic.id())) {
+            let leader = partition.state.leader();
+            let replicas = partition.state.replicas().iter();
+            for &id in replicas.filter(|id| is_lagging(image, partition, **id)) {
+                let group_key = (id, partition.state.adding().contains(&id));
+                let group = self.groups.entry(group_key).or_default();
                 group.epoch = image
                     .broker(NodeId(id))
                     .map(|broker| broker.epoch)
                     .unwrap_or_default();
-                let is_near =
-                    leaders.len() < LEADERS_MAX || leaders.contains(&found.state.leader());
-                if group.sample.contains_key(&found.key())
-                    || is_near && group.sample.len() < SAMPLE_MAX
-                {
-                    leaders.insert(found.state.leader());
-                    group.sample.entry(found.key()).or_default();
-                    let mut lists = THROTTLED
-                        .iter()
-                        .filter_map(|key| found.topic.config()?.get(key));
-                    group.is_throttled |= lists.any(|list| !list.trim().is_empty());
-                } else {
-                    group.others += 1;
+
+                // A replica stays in the sample, so that its measurements can be compared.
+                let leaders = leaders_by_group.entry(group_key).or_default();
+                let fits_leader = leaders.len() < LEADERS_MAX || leaders.contains(&leader);
+                let has_space = fits_leader && group.sample.len() < SAMPLE_MAX;
+                if !group.sample.contains_key(&partition.key()) && !has_space {
+                    group.unsampled += 1;
+                    continue;
                 }
+
+                leaders.insert(leader);
+                group.sample.entry(partition.key()).or_default();
+                let mut throttled_lists = THROTTLED
+                    .iter()
+                    .filter_map(|key| partition.topic.config()?.get(key));
+                group.is_throttled |= throttled_lists.any(|list| !list.trim().is_empty());
             }
         }
     }
 
-    pub(super) fn due(
+    /// Drops the replicas that no longer lag or are hidden, and the groups that are empty or belong
+    /// to an earlier registration.
+    fn drop_outdated_replicas(&mut self, image: &Image, hidden: &BTreeSet<Uuid>) {
+        self.groups.retain(|&(id, _), group| {
+            let old_size = group.sample.len();
+            group.sample.retain(|key, _| {
+                !hidden.contains(&key.topic_id)
+                    && image
+                        .find(*key)
+                        .is_some_and(|partition| is_lagging(image, partition, id))
+            });
+
+            // A replica that has left the sample may have caught up, so the idle time starts again.
+            if group.sample.len() < old_size {
+                group.advanced_at = None;
+            }
+
+            !group.sample.is_empty()
+                && image
+                    .broker(NodeId(id))
+                    .is_some_and(|broker| broker.epoch == group.epoch)
+        });
+    }
+
+    /// Starts a round of queries if one is due. Returns its tasks, each with the follower to query.
+    pub(super) fn next_tasks(
         &mut self,
         image: &Image,
         pace: Pace,
@@ -147,74 +219,78 @@ impl CatchUp {
         if now < self.next_round {
             return Vec::new();
         }
-        self.next_round = now.plus_ms(900);
-        self.groups.retain(|&(id, _), group| {
-            let before = group.sample.len();
-            group.sample.retain(|key, _| {
-                !hidden.contains(&key.topic_id)
-                    && image.find(*key).is_some_and(|found| lags(image, found, id))
-            });
-            if group.sample.len() < before {
-                group.advanced_at = None;
-            }
-            !group.sample.is_empty()
-                && image
-                    .broker(NodeId(id))
-                    .is_some_and(|broker| broker.epoch == group.epoch)
-        });
+        self.next_round = now.plus_ms(ROUND_INTERVAL_MS);
+
+        self.drop_outdated_replicas(image, hidden);
         if now >= self.next_search {
-            self.next_search = now.plus_ms((image.partition_count() / ROWS_PER_MS) as u64);
-            self.search(image, hidden);
+            self.next_search =
+                now.plus_ms((image.partition_count() / PARTITIONS_PER_BACKOFF_MS) as u64);
+            self.find_lagging_replicas(image, hidden);
         }
-        let mut ids = Vec::from_iter(self.groups.keys().map(|(id, _)| *id));
-        ids.dedup();
-        ids.sort_by_key(|id| *id <= self.previous);
-        ids.truncate(if pace == Pace::Quick { 12 } else { 3 });
-        self.previous = ids.last().copied().unwrap_or(0);
-        let task = |id| {
-            let groups = self.groups.range((id, false)..=(id, true));
-            let keys = BTreeSet::from_iter(groups.flat_map(|(_, group)| group.sample.keys()));
-            let found = keys.into_iter().filter_map(|key| image.find(*key));
-            (
-                id,
-                Task::CatchUp(
-                    found
-                        .map(|found| Probe::new(found, vec![found.state.leader()]))
-                        .collect(),
-                ),
-            )
-        };
-        ids.into_iter().map(task).collect()
+
+        // The followers take turns: those after the last queried one come first.
+        let mut followers = Vec::from_iter(self.groups.keys().map(|(id, _)| *id));
+        followers.dedup();
+        followers.sort_by_key(|id| *id <= self.last_queried);
+        followers.truncate(match pace {
+            Pace::Quick => QUICK_FOLLOWERS_MAX,
+            Pace::Steady => STEADY_FOLLOWERS_MAX,
+        });
+        self.last_queried = followers.last().copied().unwrap_or(0);
+
+        followers
+            .into_iter()
+            .map(|id| (id, self.task_for(image, id)))
+            .collect()
     }
 
-    pub(super) fn learn(&mut self, id: i32, probes: &[Probe], ends: &Ends, at: Instant) {
+    /// The task that compares each sampled replica of broker `id` with its leader.
+    fn task_for(&self, image: &Image, id: i32) -> Task {
+        let groups = self.groups.range((id, false)..=(id, true));
+        let keys = BTreeSet::from_iter(groups.flat_map(|(_, group)| group.sample.keys()));
+        let partitions = keys.into_iter().filter_map(|key| image.find(*key));
+        let probes =
+            partitions.map(|partition| Probe::new(partition, vec![partition.state.leader()]));
+        Task::CatchUp(probes.collect())
+    }
+
+    /// Adds the log end offsets that a query of follower `id` and of its leaders has returned.
+    pub(super) fn add_offsets(&mut self, id: i32, probes: &[Probe], ends: &Ends, now: Instant) {
         for (_, group) in self.groups.range_mut((id, false)..=(id, true)) {
             let mut total = group.totals.back().copied().unwrap_or_default();
+
             for probe in probes {
-                let both = ends.of(probe, id).zip(ends.of(probe, probe.peers[0]));
-                let Some((known, (end, target))) = group.sample.get_mut(&probe.key()).zip(both)
-                else {
+                let leader = probe.peers[0];
+                let Some((end, leader_end)) = ends.of(probe, id).zip(ends.of(probe, leader)) else {
                     continue;
                 };
-                let lag = (target - end).max(0);
-                total.at = at;
-                let Some(old) = known.replace(Position { end, lag }) else {
+                let Some(position) = group.sample.get_mut(&probe.key()) else {
+                    continue;
+                };
+
+                let lag = (leader_end - end).max(0);
+                total.time = now;
+                let Some(old) = position.replace(ReplicaPosition { end, lag }) else {
                     // A follower that is still creating its replicas makes progress too.
-                    group.advanced_at = Some(at);
+                    group.advanced_at = Some(now);
                     continue;
                 };
                 if old.end != end {
-                    group.advanced_at = Some(at);
+                    group.advanced_at = Some(now);
                 }
-                // A new replica jumps from 0 to the start of the leader's log.
+
+                // A new replica jumps from 0 to the leader's log start offset without copying
+                // anything.
                 if old.end > 0 && end >= old.end {
                     total.copied = total.copied.saturating_add(end - old.end);
                     total.gained = total.gained.saturating_add(old.lag - lag);
                 }
             }
-            if total.at == at {
-                group.advanced_at.get_or_insert(at);
-                group.totals.retain(|old| at.since(old.at) <= WINDOW_MS);
+
+            let was_measured = total.time == now;
+            if was_measured {
+                group.advanced_at.get_or_insert(now);
+                group.totals.retain(|old| now.since(old.time) <= WINDOW_MS);
                 group.totals.push_back(total);
             }
         }
@@ -229,7 +305,8 @@ impl CatchUp {
         groups.any(|(_, group)| group.has_copied())
     }
 
-    /// A follower without lag joins the ISR in a moment, which a command does not see.
+    /// Whether a follower has copied nothing so far, but for too short a time to count as stuck.
+    /// One without lag does not count: it joins the ISR in a moment, which a command does not see.
     pub(super) fn has_suspicion(&self) -> bool {
         self.groups.values().any(|group| {
             let is_early = group.idle_ms().is_some_and(|ms| ms < STUCK_MS);
@@ -237,33 +314,11 @@ impl CatchUp {
         })
     }
 
-    /// The sample stands for all replicas of its group.
+    /// The progress of each group that has been measured twice, and recently.
     pub(super) fn progress(&self, now: Instant) -> Vec<Progress> {
-        let all = self
-            .groups
-            .iter()
-            .filter(|(_, group)| !group.is_lag_unknown())
-            .filter_map(|(&(broker, is_move), group)| {
-                let (first, last, idle_ms) = (
-                    group.totals.front()?,
-                    group.totals.back()?,
-                    group.idle_ms()?,
-                );
-                let (size, others) = (group.sample.len().max(1) as i64, group.others as i64);
-                let scale = |value: i64| value.saturating_mul(size + others) / size;
-                (last.at > first.at && now.since(last.at) < VALID_MS).then(|| Progress {
-                    broker,
-                    epoch: group.epoch.0,
-                    is_move,
-                    lag: scale(group.lag()),
-                    copied: scale(last.copied - first.copied),
-                    gained: scale(last.gained.saturating_sub(first.gained)),
-                    span_ms: last.at.since(first.at).cast_signed(),
-                    idle_ms: idle_ms.cast_signed(),
-                    is_stuck: idle_ms >= group.stuck_ms(),
-                    ..Progress::default()
-                })
-            });
-        all.collect()
+        let groups = self.groups.iter();
+        groups
+            .filter_map(|(&(broker, is_move), group)| group.progress(broker, is_move, now))
+            .collect()
     }
 }

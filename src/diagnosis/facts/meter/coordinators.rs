@@ -12,169 +12,217 @@ use kraftd_core::records::readings::Stall;
 use kraftd_core::types::java_order::string_hash;
 use kraftd_core::types::{ErrorCode, Instant};
 
-use super::gauge::{Gauge, Moment, Reported, Wait};
+use super::gauge::{Gauge, GaugeContext, ReportedFact, Wait};
 use super::job::{GroupProbe, Outcome, Pace, Task};
 use crate::facts::broker::BrokerFacts;
-use crate::facts::entry::{Incoming, Outgoing};
+use crate::facts::entry::{EntryReader, EntryWriter};
 use crate::facts::fact::Fact;
 use crate::facts::missing::Missing;
 use crate::facts::subject::Subject;
 
-const NAME: &str = "coordinators";
+const PART_NAME: &str = "coordinators";
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const PERIOD_MS: u64 = 30_000;
+/// The interval between queries while a broker returns NOT_COORDINATOR.
 const SUSPECT_PERIOD_MS: u64 = 2_000;
-/// A new leader refuses for a moment, and then loads for as long as the size of the log needs.
-const REFUSING_MS: u64 = 10_000;
-const LOADING_MS: u64 = 600_000;
-/// Limits the size of a request. The topic usually has 50.
+/// For how long a new leader may return NOT_COORDINATOR.
+const NOT_COORDINATOR_MS_MAX: u64 = 10_000;
+/// For how long a new leader may load its groups, which depends on the size of the log.
+const LOADING_MS_MAX: u64 = 600_000;
+/// If `__consumer_offsets` has more partitions, it is not probed. This limits the size of a
+/// request. The topic usually has 50 partitions.
 const PARTITIONS_MAX: usize = 2_000;
-/// The manual names the prefix for an ACL. Seven digits of base 31 can add any 32-bit number.
+/// The prefix of the invented group names. The manual names it for use in an ACL.
 pub(crate) const GROUP_PREFIX: &str = "kraftd-probe-";
-const DIGITS: u32 = 7;
-const ZERO: char = 'A';
+/// The length of a name's suffix. Java's string hash has base 31, so seven digits can add any
+/// 32-bit number to it.
+const SUFFIX_DIGITS: u32 = 7;
+/// The character that stands for the digit 0 in the suffix.
+const ZERO_DIGIT: char = 'A';
 
+/// A group name that belongs to partition `index` of `__consumer_offsets`.
+///
 /// Kafka takes the hash of a group modulo the number of partitions that the broker saw at its
 /// start. This name has the hash `index`, so it belongs to that partition with any such number.
-fn group_of(index: i32) -> String {
-    let zeros = format!("{GROUP_PREFIX}{}", ZERO.to_string().repeat(DIGITS as usize));
-    let rest = index.wrapping_sub(string_hash(&zeros)).cast_unsigned();
-    let digits = (0..DIGITS).rev().map(|place| rest / 31_u32.pow(place) % 31);
-    let letters = digits.filter_map(|digit| char::from_u32(u32::from(ZERO) + digit));
+fn group_name_for(index: i32) -> String {
+    let base_name = format!(
+        "{GROUP_PREFIX}{}",
+        ZERO_DIGIT.to_string().repeat(SUFFIX_DIGITS as usize)
+    );
+    let hash_difference = index.wrapping_sub(string_hash(&base_name)).cast_unsigned();
+    let digits = (0..SUFFIX_DIGITS)
+        .rev()
+        .map(|place| hash_difference / 31_u32.pow(place) % 31);
+    let letters = digits.filter_map(|digit| char::from_u32(u32::from(ZERO_DIGIT) + digit));
     GROUP_PREFIX.chars().chain(letters).collect()
 }
 
-/// The same error under the same leader epoch.
-struct Refusal {
+/// An error that a coordinator keeps returning for one partition under the same leader epoch.
+struct CoordinatorError {
     stall: Stall,
     code: ErrorCode,
     since: Instant,
 }
 
-impl Refusal {
-    fn lasts(&self) -> bool {
+impl CoordinatorError {
+    fn is_overdue(&self) -> bool {
         let limit_ms = if self.code == ErrorCode::NotCoordinator {
-            REFUSING_MS
+            NOT_COORDINATOR_MS_MAX
         } else {
-            LOADING_MS
+            LOADING_MS_MAX
         };
         self.stall.ms.unsigned_abs() >= limit_ms
     }
 }
 
-/// Of one broker.
+/// The gauge for the group coordinators of one broker.
 #[derive(Default)]
 pub(super) struct Coordinators {
-    /// By partition.
-    refusals: Fact<BTreeMap<i32, Refusal>>,
-    next: Instant,
-    pause: Pause,
+    /// The present errors, by partition index.
+    errors: Fact<BTreeMap<i32, CoordinatorError>>,
+    next_query: Instant,
+    backoff: Pause,
 }
 
 impl Coordinators {
+    /// Whether the broker returns NOT_COORDINATOR, but not yet for longer than a new leader may.
     fn has_suspicion(&self) -> bool {
-        let mut all = self.refusals.value().into_iter().flat_map(BTreeMap::values);
-        all.any(|refusal| refusal.code == ErrorCode::NotCoordinator && !refusal.lasts())
+        let mut errors = self.errors.value().into_iter().flat_map(BTreeMap::values);
+        errors.any(|error| error.code == ErrorCode::NotCoordinator && !error.is_overdue())
+    }
+
+    /// The coordinator error that `code` means for the probed partition, or `None` for any other
+    /// code.
+    fn error_for(
+        &self,
+        probe: GroupProbe,
+        code: ErrorCode,
+        now: Instant,
+    ) -> Option<CoordinatorError> {
+        use ErrorCode::{CoordinatorLoadInProgress, CoordinatorNotAvailable, NotCoordinator};
+        if !matches!(
+            code,
+            NotCoordinator | CoordinatorLoadInProgress | CoordinatorNotAvailable
+        ) {
+            return None;
+        }
+
+        // The duration of an error restarts with another error code or a new leader epoch.
+        let mut stall = probe.partition;
+        let previous = self
+            .errors
+            .value()
+            .and_then(|errors| errors.get(&stall.index));
+        let since = match previous {
+            Some(previous)
+                if previous.code == code && previous.stall.leader_epoch == stall.leader_epoch =>
+            {
+                previous.since
+            }
+            _ => now,
+        };
+        stall.ms = now.since(since).cast_signed();
+        Some(CoordinatorError { stall, code, since })
     }
 }
 
 impl Gauge for Coordinators {
-    fn due(&mut self, at: &Moment<'_>) -> Option<Instant> {
-        let topic = at.image.topic_by_name(OFFSETS_TOPIC)?;
-        (at.reads_offsets() && topic.partition_count() <= PARTITIONS_MAX).then_some(self.next)
+    fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
+        let topic = context.image.topic_by_name(OFFSETS_TOPIC)?;
+        (context.reads_offsets() && topic.partition_count() <= PARTITIONS_MAX)
+            .then_some(self.next_query)
     }
 
-    fn task(&mut self, at: &Moment<'_>) -> Option<Task> {
-        self.next = at.now.plus_ms(SUSPECT_PERIOD_MS);
-        let all = at.image.topic_by_name(OFFSETS_TOPIC)?.found_partitions();
-        let led = all.filter(|found| found.state.leader() == at.broker);
-        let probes = Vec::from_iter(led.map(|found| GroupProbe {
-            group: group_of(found.index.0),
-            partition: stall_of(found),
+    fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task> {
+        self.next_query = context.now.plus_ms(SUSPECT_PERIOD_MS);
+        let partitions = context
+            .image
+            .topic_by_name(OFFSETS_TOPIC)?
+            .found_partitions();
+        let led = partitions.filter(|partition| partition.state.leader() == context.broker);
+        let probes = Vec::from_iter(led.map(|partition| GroupProbe {
+            group: group_name_for(partition.index.0),
+            partition: stall_of(partition),
         }));
+
         if probes.is_empty() {
-            self.refusals = Fact::Known(BTreeMap::new());
+            self.errors = Fact::Known(BTreeMap::new());
+            return None;
         }
-        (!probes.is_empty()).then_some(Task::Groups(probes))
+        Some(Task::Groups(probes))
     }
 
-    fn learn(&mut self, task: Task, outcome: Outcome, at: &Moment<'_>) {
-        use ErrorCode::{CoordinatorLoadInProgress, CoordinatorNotAvailable, NotCoordinator};
+    fn handle_outcome(&mut self, task: Task, outcome: Outcome, context: &GaugeContext<'_>) {
         let (Task::Groups(probes), Outcome::Groups(result)) = (task, outcome) else {
             return;
         };
-        let old = std::mem::take(&mut self.refusals);
-        let refusal = |(probe, code): (GroupProbe, Option<ErrorCode>)| {
-            let refusals = [
-                NotCoordinator,
-                CoordinatorLoadInProgress,
-                CoordinatorNotAvailable,
-            ];
-            let (mut stall, code) = (
-                probe.partition,
-                code.filter(|code| refusals.contains(code))?,
-            );
-            let known = old.value().and_then(|all| all.get(&stall.index));
-            let same = known.filter(|known| {
-                (known.code, known.stall.leader_epoch) == (code, stall.leader_epoch)
-            });
-            let since = same.map_or(at.now, |known| known.since);
-            stall.ms = at.now.since(since).cast_signed();
-            Some((stall.index, Refusal { stall, code, since }))
+
+        let errors = result.map(|codes| {
+            let results = probes.into_iter().zip(codes);
+            results
+                .filter_map(|(probe, code)| self.error_for(probe, code?, context.now))
+                .map(|error| (error.stall.index, error))
+                .collect()
+        });
+        self.errors = Fact::from(errors);
+
+        let period_ms = if !self.has_suspicion() {
+            PERIOD_MS
+        } else if context.plan.pace == Pace::Quick {
+            SUSPECT_PERIOD_MS / 2
+        } else {
+            SUSPECT_PERIOD_MS
         };
-        let found = result.map(|codes| probes.into_iter().zip(codes).filter_map(refusal).collect());
-        self.refusals = Fact::from(found);
-        let period_ms = match self.has_suspicion() {
-            true if at.plan.pace == Pace::Quick => SUSPECT_PERIOD_MS / 2,
-            true => SUSPECT_PERIOD_MS,
-            false => PERIOD_MS,
-        };
-        let pause_ms = self.pause.after_ms(self.refusals.gap(), period_ms);
-        self.next = at.now.plus_ms(pause_ms.max(period_ms));
+        let backoff_ms = self.backoff.after_ms(self.errors.gap(), period_ms);
+        self.next_query = context.now.plus_ms(backoff_ms.max(period_ms));
     }
 
-    fn add_to(&self, facts: &mut BrokerFacts, _: &Moment<'_>) {
-        let Some(all) = self.refusals.value() else {
-            facts.coordinators = Fact::Missing(self.refusals.gap().cloned().unwrap_or_default());
+    fn add_to(&self, facts: &mut BrokerFacts, _: &GaugeContext<'_>) {
+        let Some(errors) = self.errors.value() else {
+            facts.coordinators = Fact::Missing(self.errors.gap().cloned().unwrap_or_default());
             return;
         };
-        let lasting = all.values().filter(|refusal| refusal.lasts());
-        let lasting = Vec::from_iter(lasting.map(|refusal| refusal.stall.clone()));
-        let gap = (lasting.len() < all.len())
+
+        let overdue = errors.values().filter(|error| error.is_overdue());
+        let overdue = Vec::from_iter(overdue.map(|error| error.stall.clone()));
+        let gap = (overdue.len() < errors.len())
             .then(|| Reason::Other("a coordinator is still loading".to_owned()));
-        facts.coordinators = Fact::new(lasting, gap);
+        facts.coordinators = Fact::new(overdue, gap);
     }
 
-    fn restart(&mut self, _: bool, _: &Moment<'_>) {
+    fn restart(&mut self, _: bool, _: &GaugeContext<'_>) {
         *self = Self::default();
     }
 
     fn retry_by(&mut self, time: Instant) {
-        self.next = self.next.min(time);
+        self.next_query = self.next_query.min(time);
     }
 
-    fn wait(&self, _: &Moment<'_>) -> Wait {
-        match self.has_suspicion() {
-            true => Wait::Long,
-            false => Wait::No,
+    fn wait(&self, _: &GaugeContext<'_>) -> Wait {
+        if self.has_suspicion() {
+            Wait::Long
+        } else {
+            Wait::No
         }
     }
 }
 
-impl Reported for Coordinators {
-    fn encode(facts: &BrokerFacts, entry: &mut Outgoing<'_>) {
-        let (value, gap) = entry.fitting(&facts.coordinators);
+impl ReportedFact for Coordinators {
+    fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
+        let (value, gap) = entry.value_and_gap(&facts.coordinators);
         entry.coverage.coordinators = value.cloned().unwrap_or_default();
-        entry.coverage.coordinators_gap = entry.gap(NAME, gap);
+        entry.coverage.coordinators_gap = entry.write_gap(PART_NAME, gap);
     }
 
-    fn decode(entry: &Incoming<'_>, facts: &mut BrokerFacts) {
-        let gap = entry.gap(NAME, &entry.coverage.coordinators_gap);
+    fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
+        let gap = entry.read_gap(PART_NAME, &entry.coverage.coordinators_gap);
         facts.coordinators = Fact::new(entry.coverage.coordinators.clone(), gap);
     }
 
-    fn merge(own: &mut BrokerFacts, reported: &mut BrokerFacts) {
-        own.coordinators.take_if_longer(&mut reported.coordinators);
+    fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
+        local
+            .coordinators
+            .take_if_longer(&mut reported.coordinators);
     }
 }
 
@@ -185,11 +233,12 @@ pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
     }
 }
 
-pub(super) fn stall_of(found: FoundPartition<'_>) -> Stall {
+/// A [`Stall`] that names this partition, without any measurement yet.
+pub(super) fn stall_of(partition: FoundPartition<'_>) -> Stall {
     Stall {
-        topic: found.topic.name().to_owned(),
-        index: found.index.0,
-        leader_epoch: found.state.leader_epoch(),
+        topic: partition.topic.name().to_owned(),
+        index: partition.index.0,
+        leader_epoch: partition.state.leader_epoch(),
         ..Stall::default()
     }
 }
@@ -201,7 +250,7 @@ mod tests {
     #[test]
     fn invented_group_has_its_partition_as_its_hash() {
         for index in 0..PARTITIONS_MAX as i32 {
-            assert_eq!(string_hash(&group_of(index)), index);
+            assert_eq!(string_hash(&group_name_for(index)), index);
         }
     }
 }

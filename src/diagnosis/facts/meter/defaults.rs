@@ -11,38 +11,45 @@ use kraftd_core::keys::{self, Key, TOPIC_KEYS};
 
 use crate::facts::broker::Difference;
 
-/// By the name of the topic's config.
+/// A broker's default for each topic config, by the name of the topic config.
 pub(crate) type TopicDefaults = BTreeMap<&'static str, String>;
 
-/// `described` has the effective configs of a broker, without synonyms.
+/// The topic defaults that a broker applies. `described` has its effective configs, without
+/// synonyms.
 pub(crate) fn of_topics(described: &Layers) -> TopicDefaults {
     from_places(described, |_| true)
 }
 
-/// The defaults without any dynamic config. `described` has the configs with their synonyms.
+/// The topic defaults that a broker would apply without any dynamic config. `described` has its
+/// configs with their synonyms.
 pub(crate) fn of_static_config(described: &Layers) -> TopicDefaults {
     from_places(described, |place| {
         matches!(place, Place::File | Place::Default)
     })
 }
 
-fn from_places(described: &Layers, counts: fn(Place) -> bool) -> TopicDefaults {
+/// The topic defaults from the values whose source passes `is_included`.
+fn from_places(described: &Layers, is_included: fn(Place) -> bool) -> TopicDefaults {
     let default = |key: &Key| {
-        // No broker can change the default of such a config.
+        // A topic config without a broker config to fall back on always has Kafka's default.
         if key.fallbacks.is_empty() {
             return key.default.map(str::to_owned);
         }
-        first_value(described, key.fallbacks, counts)
+        first_value(described, key.fallbacks, is_included)
     };
-    let known = TOPIC_KEYS
+
+    let defaults = TOPIC_KEYS
         .iter()
         .filter_map(|key| Some((key.name, default(key)?)));
-    known.collect()
+    defaults.collect()
 }
 
-/// What lies below the dynamic config of a broker that differs. `described` has the configs of that
-/// broker with their synonyms.
-pub(super) fn below(described: &Layers, difference: &Difference) -> Option<String> {
+/// The value that a broker would apply without the dynamic config in `difference`. `described` has
+/// the broker's configs with their synonyms.
+pub(super) fn value_without_dynamic_config(
+    described: &Layers,
+    difference: &Difference,
+) -> Option<String> {
     let name = difference.key.as_str();
     let own_name = [name];
     let mut synonyms = TOPIC_KEYS.iter().map(|key| key.fallbacks);
@@ -62,16 +69,16 @@ pub(super) fn below(described: &Layers, difference: &Difference) -> Option<Strin
 fn first_value(
     described: &Layers,
     names: &[&str],
-    counts: impl Fn(Place) -> bool,
+    is_included: impl Fn(Place) -> bool,
 ) -> Option<String> {
-    let found = names.iter().find_map(|name| {
+    let layer = names.iter().find_map(|name| {
         let mut layers = described.get(*name)?.iter();
-        layers.find(|layer| layer.key == *name && counts(layer.place))
+        layers.find(|layer| layer.key == *name && is_included(layer.place))
     });
-    found.map(in_milliseconds)
+    layer.map(in_milliseconds)
 }
 
-/// Converts hours and minutes, and leaves any other value as it is.
+/// Converts a value in hours or minutes to milliseconds, and leaves any other value as it is.
 fn in_milliseconds(layer: &Layer) -> String {
     let factor = keys::factor(&layer.key);
     match layer.value.trim().parse::<i64>() {

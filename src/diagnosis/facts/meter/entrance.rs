@@ -1,38 +1,42 @@
-//! Whether a broker accepts a new connection. An open one outlives a wrong address, a wrong
-//! password and the end of a certificate.
+//! Whether a broker accepts a new connection. An open connection shows nothing about that: it
+//! outlives a wrong advertised address, a wrong password and the expiry of a certificate.
 
 use kraftd_common::certificate::{Handshake, Validity};
 use kraftd_common::reason::{CallStep, Reason};
 use kraftd_core::types::{Instant, SecurityProtocol, Timestamp};
 
-use super::gauge::{Gauge, Moment, Reported};
+use super::gauge::{Gauge, GaugeContext, ReportedFact};
 use super::job::{Outcome, Task};
 use crate::facts::broker::BrokerFacts;
-use crate::facts::entry::{Incoming, Outgoing};
+use crate::facts::entry::{EntryReader, EntryWriter};
 use crate::facts::fact::Fact;
 use crate::facts::missing::Missing;
 use crate::facts::subject::Subject;
 
-const NAME: &str = "certificate";
-/// Each attempt costs the broker a handshake and a login, and it logs each refusal.
+const PART_NAME: &str = "certificate";
+/// The interval between two connections. It is long because each costs the broker a handshake and
+/// an authentication, and the broker logs each refusal.
 const PERIOD_MS: u64 = 60_000;
-const RETRY_MS: u64 = 5_000;
+const RETRY_INTERVAL_MS: u64 = 5_000;
 
+/// The gauge that opens new connections to one broker.
 #[derive(Default)]
-pub(super) struct Entrance {
-    /// A failure counts from its second time in a row.
+pub(super) struct NewConnections {
+    /// The result of the last connection. A failure is stored only from the second one in a row.
     result: Option<Result<Handshake, Reason>>,
     has_failed: bool,
-    next: Instant,
+    next_query: Instant,
 }
 
 impl BrokerFacts {
-    /// Adds the result of a new connection. An expired certificate has a check of its own.
+    /// Adds the result of a new connection. An expired certificate does not count as a failed
+    /// connection, because it has a check of its own.
     pub fn add_handshake(&mut self, result: Result<Handshake, Reason>, is_at_entrance: bool) {
         let validity = match result {
             Err(Reason::Failed(call)) if call.is_expired => Ok(Validity::Ended),
-            result => result.map(|seen| seen.validity),
+            result => result.map(|handshake| handshake.validity),
         };
+
         if is_at_entrance {
             self.entrance = validity.clone().map(drop).into();
         }
@@ -40,57 +44,62 @@ impl BrokerFacts {
     }
 }
 
-impl Gauge for Entrance {
-    fn due(&mut self, at: &Moment<'_>) -> Option<Instant> {
-        (at.is_active() && (at.plan.is_at_entrance || at.plan.has_tls)).then_some(self.next)
+impl Gauge for NewConnections {
+    fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
+        (context.is_active() && (context.plan.is_at_entrance || context.plan.has_tls))
+            .then_some(self.next_query)
     }
 
-    fn task(&mut self, _: &Moment<'_>) -> Option<Task> {
+    fn start_task(&mut self, _: &GaugeContext<'_>) -> Option<Task> {
         Some(Task::Connect)
     }
 
-    fn learn(&mut self, _: Task, outcome: Outcome, at: &Moment<'_>) {
+    fn handle_outcome(&mut self, _: Task, outcome: Outcome, context: &GaugeContext<'_>) {
         let Outcome::Connected(result) = outcome else {
             return;
         };
-        let is_first_failure =
-            !std::mem::replace(&mut self.has_failed, result.is_err()) && result.is_err();
-        let is_unnoticed =
-            matches!(&result, Err(Reason::Failed(call)) if call.step <= CallStep::Connect);
-        self.next = at.now.plus_ms(if is_first_failure || is_unnoticed {
-            RETRY_MS
-        } else {
-            result.as_ref().map_or(PERIOD_MS, |seen| {
-                seen.left_ms.clamp(RETRY_MS / 2, PERIOD_MS)
-            })
-        });
+        let is_first_failure = result.is_err() && !self.has_failed;
+        self.has_failed = result.is_err();
+
+        let delay_ms = match &result {
+            Err(_) if is_first_failure => RETRY_INTERVAL_MS,
+            // An attempt that has not reached the broker costs it nothing.
+            Err(Reason::Failed(call)) if call.step <= CallStep::Connect => RETRY_INTERVAL_MS,
+            Err(_) => PERIOD_MS,
+            // A certificate that is about to expire is checked again when it does.
+            Ok(handshake) => handshake.left_ms.clamp(RETRY_INTERVAL_MS / 2, PERIOD_MS),
+        };
+        self.next_query = context.now.plus_ms(delay_ms);
+
         if !is_first_failure {
             self.result = Some(result);
         }
     }
 
-    fn add_to(&self, facts: &mut BrokerFacts, at: &Moment<'_>) {
-        if let Some(result) = self.result.clone().filter(|_| at.is_active()) {
-            facts.add_handshake(result, at.plan.is_at_entrance);
+    fn add_to(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
+        if context.is_active()
+            && let Some(result) = &self.result
+        {
+            facts.add_handshake(result.clone(), context.plan.is_at_entrance);
         }
     }
 
-    fn restart(&mut self, _: bool, _: &Moment<'_>) {
+    fn restart(&mut self, _: bool, _: &GaugeContext<'_>) {
         *self = Self::default();
     }
 
     fn retry_by(&mut self, time: Instant) {
         if self.has_failed {
-            self.next = self.next.min(time);
+            self.next_query = self.next_query.min(time);
         }
     }
 }
 
-/// The listener of the leader says nothing about that of the clients, so only the certificate
-/// travels.
-impl Reported for Entrance {
-    fn encode(facts: &BrokerFacts, entry: &mut Outgoing<'_>) {
-        entry.coverage.certificate_gap = entry.gap(NAME, facts.certificate.gap());
+/// The report has only the certificate. Whether the leader can connect says nothing about the
+/// listener that clients use.
+impl ReportedFact for NewConnections {
+    fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
+        entry.coverage.certificate_gap = entry.write_gap(PART_NAME, facts.certificate.gap());
         entry.coverage.certificate_end_ms = match facts.certificate.value() {
             Some(Validity::Ends { at }) => at.0,
             Some(Validity::Ended) => -1,
@@ -98,8 +107,8 @@ impl Reported for Entrance {
         };
     }
 
-    fn decode(entry: &Incoming<'_>, facts: &mut BrokerFacts) {
-        let gap = entry.gap(NAME, &entry.coverage.certificate_gap);
+    fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
+        let gap = entry.read_gap(PART_NAME, &entry.coverage.certificate_gap);
         facts.certificate = match (gap, entry.coverage.certificate_end_ms) {
             (Some(why), _) => Fact::Missing(why),
             (None, ..0) => Fact::Known(Validity::Ended),
@@ -108,17 +117,18 @@ impl Reported for Entrance {
         };
     }
 
-    fn merge(own: &mut BrokerFacts, reported: &mut BrokerFacts) {
-        if reported.certificate.value() > own.certificate.value() {
-            own.certificate = Fact::default();
+    fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
+        if reported.certificate.value() > local.certificate.value() {
+            local.certificate = Fact::default();
         }
-        own.certificate.take_if_better(&mut reported.certificate);
-        own.entrance.take_if_better(&mut reported.entrance);
+        local.certificate.take_if_better(&mut reported.certificate);
+        local.entrance.take_if_better(&mut reported.entrance);
     }
 }
 
-/// A failed attempt is a result.
-fn gap(broker: &BrokerFacts) -> Option<&Reason> {
+/// The gap of a broker to which no connection was attempted. A failed attempt is a result, not a
+/// gap.
+fn attempt_gap(broker: &BrokerFacts) -> Option<&Reason> {
     broker
         .entrance
         .gap()
@@ -128,21 +138,27 @@ fn gap(broker: &BrokerFacts) -> Option<&Reason> {
 pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
     let mut brokers = subject.image().brokers().values();
     if brokers.any(|broker| broker.endpoints.len() > 1) {
-        return subject.at_brokers(gap);
+        return subject.at_brokers(attempt_gap);
     }
-    // Any answer from a broker with one listener has come through that of the clients.
+
+    // If the brokers have only one listener, any response has come through the one that clients
+    // use. So the query of the disks counts as an attempt, even if it was denied.
     subject.at_brokers(|broker| {
-        let of_disks = gap(broker).and_then(|_| broker.disks.gap());
-        of_disks.filter(|why| !matches!(why, Reason::Denied(_)))
+        attempt_gap(broker)?;
+        broker
+            .disks
+            .gap()
+            .filter(|why| !matches!(why, Reason::Denied(_)))
     })
 }
 
 pub(in crate::facts) fn missing_certificates(subject: &Subject<'_>) -> Missing {
-    let with_tls = [SecurityProtocol::Ssl.id(), SecurityProtocol::SaslSsl.id()];
+    let tls_protocols = [SecurityProtocol::Ssl.id(), SecurityProtocol::SaslSsl.id()];
     let brokers = subject.image().brokers().values();
     let mut endpoints = brokers.flat_map(|broker| &broker.endpoints);
-    match endpoints.any(|own| with_tls.contains(&own.security_protocol)) {
-        true => subject.at_brokers(|broker| broker.certificate.gap()),
-        false => Vec::new(),
+    if endpoints.any(|endpoint| tls_protocols.contains(&endpoint.security_protocol)) {
+        subject.at_brokers(|broker| broker.certificate.gap())
+    } else {
+        Vec::new()
     }
 }

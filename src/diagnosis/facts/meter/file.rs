@@ -1,5 +1,5 @@
-//! The settings of one registration of a broker: read at its start, and after each dynamic change.
-//! For a fenced broker, the same query shows whether its process still runs.
+//! Reads the configs of a broker after its start, and after each dynamic change. For a fenced
+//! broker, the same query shows whether its process still runs.
 
 use kraftd_common::layers::Question;
 use kraftd_common::reason::{PortSymptom, Reason};
@@ -7,43 +7,48 @@ use kraftd_core::image::{BrokerPhase, ConfigMap};
 use kraftd_core::records::readings::{CutOff, Settings};
 use kraftd_core::types::Instant;
 
-use super::gauge::{Gauge, Moment, Reported, Wait};
+use super::gauge::{Gauge, GaugeContext, ReportedFact, Wait};
 use super::job::{Outcome, Pace, Task};
 use crate::facts::broker::BrokerFacts;
-use crate::facts::entry::{Incoming, Outgoing};
+use crate::facts::entry::{EntryReader, EntryWriter};
 use crate::facts::fact::Fact;
 use crate::facts::missing::Missing;
 use crate::facts::settings::{self, AUTHORIZER, controllers};
 use crate::facts::subject::Subject;
 
-const NAME: &str = "settings";
+const PART_NAME: &str = "settings";
 const PORT_PART: &str = "port";
-/// The words are part of the report's format.
+/// The word for each symptom of a port. The words are part of the report's format.
 const PORT_WORDS: [(PortSymptom, &str); 3] = [
     (PortSymptom::Refuses, "refuses"),
     (PortSymptom::Silent, "silent"),
     (PortSymptom::Unreachable, "unreachable"),
 ];
-/// A broker gets this time to apply a change, or to end after its fencing.
+/// The time that a broker gets to apply a config change, or to exit after it was fenced.
 const SETTLE_MS: u64 = 2_000;
-/// The pause after an answer grows up to this time, because a broker can apply a change late.
-const PAUSE_MS_MAX: u64 = 3_600_000;
-/// Without the log, no record shows a change of a broker's settings.
-const WITHOUT_LOG_MS: u64 = 60_000;
-const LINE_BYTES_MAX: usize = 500;
+/// The interval between queries grows up to this time. They do not stop, because a broker can apply
+/// a change late.
+const INTERVAL_MS_MAX: u64 = 3_600_000;
+/// The longest interval without the metadata log, where no record shows a change of a broker's
+/// configs.
+const INTERVAL_WITHOUT_LOG_MS: u64 = 60_000;
+const PROPERTY_BYTES_MAX: usize = 500;
 
+/// The gauge for the configs of one broker.
 #[derive(Default)]
-pub(super) struct File {
+pub(super) struct BrokerConfigs {
     pub(super) settings: Fact<Settings>,
-    /// See [`BrokerFacts::cut_off`].
+    /// Set if the broker responds although it is fenced; see [`BrokerFacts::cut_off`].
     cut_off: Option<String>,
-    /// See [`BrokerFacts::port`].
+    /// How the last connection to the port of the fenced broker has failed.
     port: Option<PortSymptom>,
-    /// The defaults of all brokers, and the broker's own values; `None` before the first tick.
+    /// The dynamic configs at the last tick: the cluster-wide defaults, and the broker's own.
+    /// `None` before the first tick.
     dynamic: Option<[Option<ConfigMap>; 2]>,
-    next: Instant,
-    /// `None` until a dynamic value changes.
-    pause_ms: Option<u64>,
+    next_query: Instant,
+    /// The growing interval between the queries after a dynamic change. `None` until the first
+    /// change.
+    interval_ms: Option<u64>,
 }
 
 impl BrokerFacts {
@@ -54,67 +59,87 @@ impl BrokerFacts {
     }
 
     fn set_settings(&mut self, settings: Fact<Settings>) {
-        let is_denied = matches!(settings, Fact::Missing(Reason::Denied(_)));
-        let class = settings.value().and_then(|known| known.get(AUTHORIZER));
-        let has_class = class.map(|name| !name.is_empty());
-        self.has_authorizer = is_denied.then_some(true).or(has_class);
+        // Only a broker with an authorizer can deny the query.
+        self.has_authorizer = match &settings {
+            Fact::Missing(Reason::Denied(_)) => Some(true),
+            _ => {
+                let class = settings.value().and_then(|configs| configs.get(AUTHORIZER));
+                class.map(|name| !name.is_empty())
+            }
+        };
         self.settings = settings;
     }
 }
 
-impl Gauge for File {
-    /// A dynamic change outdates the last answer.
-    fn due(&mut self, at: &Moment<'_>) -> Option<Instant> {
-        let present = at.dynamic_settings();
-        if self.dynamic.as_ref().is_some_and(|last| *last != present) {
-            self.pause_ms = Some(SETTLE_MS);
-            self.next = self.next.min(at.now.plus_ms(SETTLE_MS));
+impl Gauge for BrokerConfigs {
+    fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
+        // A change of a dynamic config makes the last response outdated.
+        let dynamic = context.dynamic_configs();
+        if self.dynamic.as_ref().is_some_and(|last| *last != dynamic) {
+            self.interval_ms = Some(SETTLE_MS);
+            self.next_query = self.next_query.min(context.now.plus_ms(SETTLE_MS));
         }
-        self.dynamic = Some(present);
-        // A command has read the settings of the active brokers before.
-        let is_read = at.is_active() && at.plan.pace == Pace::Steady;
-        (is_read || at.phase == BrokerPhase::Fenced).then_some(self.next)
+        self.dynamic = Some(dynamic);
+        // A command has already read the configs of the active brokers.
+        let reads_active_broker = context.is_active() && context.plan.pace == Pace::Steady;
+        (reads_active_broker || context.phase == BrokerPhase::Fenced).then_some(self.next_query)
     }
 
-    fn task(&mut self, _: &Moment<'_>) -> Option<Task> {
+    fn start_task(&mut self, _: &GaugeContext<'_>) -> Option<Task> {
         Some(Task::Describe(Question::BROKER))
     }
 
-    fn learn(&mut self, _: Task, outcome: Outcome, at: &Moment<'_>) {
+    fn handle_outcome(&mut self, _: Task, outcome: Outcome, context: &GaugeContext<'_>) {
         let Outcome::Described(result) = outcome else {
             return;
         };
         let result = result.map(|described| described.broker);
-        let is_fenced = at.phase == BrokerPhase::Fenced;
+        let is_fenced = context.phase == BrokerPhase::Fenced;
         let has_answered = matches!(result, Ok(_) | Err(Reason::Denied(_)));
-        let line = result.as_ref().ok().and_then(controllers);
-        let line = line.filter(|line| line.value.len() <= LINE_BYTES_MAX);
-        let line = line.map(|line| format!("{}={}", line.key, line.value));
-        self.cut_off = (is_fenced && has_answered).then(|| line.unwrap_or_default());
+
+        self.cut_off = None;
         if is_fenced {
             self.port = result.as_ref().err().and_then(Reason::symptom);
+            if has_answered {
+                let property = result
+                    .as_ref()
+                    .ok()
+                    .and_then(controllers)
+                    .filter(|property| property.value.len() <= PROPERTY_BYTES_MAX)
+                    .map(|property| format!("{}={}", property.key, property.value));
+                self.cut_off = Some(property.unwrap_or_default());
+            }
         }
 
-        let longest_ms = at.offset.map_or(WITHOUT_LOG_MS, |_| PAUSE_MS_MAX);
-        self.pause_ms = self.pause_ms.map(|ms| (ms * 8).min(longest_ms));
-        self.next = at.now.plus_ms(match has_answered {
-            _ if is_fenced => SETTLE_MS,
-            true => self.pause_ms.unwrap_or(longest_ms),
-            false => at.period_ms,
-        });
-        // The file of a running process does not change, so a failure keeps the last answer.
+        let longest_ms = if context.offset.is_some() {
+            INTERVAL_MS_MAX
+        } else {
+            INTERVAL_WITHOUT_LOG_MS
+        };
+        self.interval_ms = self.interval_ms.map(|ms| (ms * 8).min(longest_ms));
+        let delay_ms = if is_fenced {
+            SETTLE_MS
+        } else if has_answered {
+            self.interval_ms.unwrap_or(longest_ms)
+        } else {
+            context.period_ms
+        };
+        self.next_query = context.now.plus_ms(delay_ms);
+
+        // The static config of a running process does not change, so the last response stays valid
+        // after a failure.
         if has_answered || self.settings.value().is_none() {
             self.settings = result.map(|layers| settings::of_broker(&layers)).into();
         }
     }
 
-    fn add_to(&self, facts: &mut BrokerFacts, _: &Moment<'_>) {
+    fn add_to(&self, facts: &mut BrokerFacts, _: &GaugeContext<'_>) {
         facts.set_settings(self.settings.clone());
         facts.cut_off.clone_from(&self.cut_off);
         facts.port = self.port;
     }
 
-    fn restart(&mut self, is_same_process: bool, at: &Moment<'_>) {
+    fn restart(&mut self, is_same_process: bool, context: &GaugeContext<'_>) {
         let settings = std::mem::take(&mut self.settings);
         *self = Self {
             settings: if is_same_process {
@@ -122,21 +147,21 @@ impl Gauge for File {
             } else {
                 Fact::default()
             },
-            next: at.now.plus_ms(SETTLE_MS),
+            next_query: context.now.plus_ms(SETTLE_MS),
             ..Self::default()
         };
     }
 
     fn retry_by(&mut self, time: Instant) {
         if self.settings.gap().is_some() {
-            self.next = self.next.min(time);
+            self.next_query = self.next_query.min(time);
         }
     }
 
     /// Only the timeout of the first query tells a frozen broker from an unreachable machine.
-    fn wait(&self, at: &Moment<'_>) -> Wait {
-        let is_unanswered = self.next == Instant(0);
-        if at.plan.times_responses && at.phase == BrokerPhase::Fenced && is_unanswered {
+    fn wait(&self, context: &GaugeContext<'_>) -> Wait {
+        let is_unanswered = self.next_query == Instant(0);
+        if context.plan.times_responses && context.phase == BrokerPhase::Fenced && is_unanswered {
             Wait::Long
         } else {
             Wait::No
@@ -144,11 +169,11 @@ impl Gauge for File {
     }
 }
 
-impl Reported for File {
-    fn encode(facts: &BrokerFacts, entry: &mut Outgoing<'_>) {
-        let (value, gap) = entry.fitting(&facts.settings);
+impl ReportedFact for BrokerConfigs {
+    fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
+        let (value, gap) = entry.value_and_gap(&facts.settings);
         entry.coverage.settings = value.cloned().unwrap_or_default();
-        entry.coverage.settings_gap = entry.gap(NAME, gap);
+        entry.coverage.settings_gap = entry.write_gap(PART_NAME, gap);
         if entry.is_cut {
             return;
         }
@@ -157,41 +182,50 @@ impl Reported for File {
             .iter()
             .find(|(symptom, _)| Some(*symptom) == facts.port);
         if let Some((_, word)) = port {
-            entry.part(PORT_PART, None, vec![vec![(*word).to_owned()]]);
+            entry.write_part(PORT_PART, None, vec![vec![(*word).to_owned()]]);
         }
 
-        let (all, broker) = (&mut *entry.all, entry.id);
-        all.authorizing
-            .extend((facts.has_authorizer == Some(true)).then_some(broker));
-        all.cut_off.extend(facts.cut_off.clone().map(|line| CutOff {
-            broker,
-            line,
-            ..CutOff::default()
-        }));
+        if facts.has_authorizer == Some(true) {
+            entry.readings.authorizing.push(entry.broker);
+        }
+        if let Some(line) = &facts.cut_off {
+            entry.readings.cut_off.push(CutOff {
+                broker: entry.broker,
+                line: line.clone(),
+                ..CutOff::default()
+            });
+        }
     }
 
-    fn decode(entry: &Incoming<'_>, facts: &mut BrokerFacts) {
-        let known = || Fact::Known(entry.coverage.settings.clone());
-        let gap = entry.gap(NAME, &entry.coverage.settings_gap);
-        facts.set_settings(gap.map_or_else(known, Fact::Missing));
-        if entry.all.authorizing.contains(&entry.id) {
+    fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
+        let settings = match entry.read_gap(PART_NAME, &entry.coverage.settings_gap) {
+            Some(why) => Fact::Missing(why),
+            None => Fact::Known(entry.coverage.settings.clone()),
+        };
+        facts.set_settings(settings);
+        if entry.readings.authorizing.contains(&entry.broker) {
             facts.has_authorizer = Some(true);
         }
-        let cut_off = entry.all.cut_off.iter().find(|own| own.broker == entry.id);
-        facts.cut_off = cut_off.map(|own| own.line.clone());
 
-        let rows = entry.part(PORT_PART, |words| {
+        let cut_off = entry
+            .readings
+            .cut_off
+            .iter()
+            .find(|cut_off| cut_off.broker == entry.broker);
+        facts.cut_off = cut_off.map(|cut_off| cut_off.line.clone());
+
+        let rows = entry.read_part(PORT_PART, |words| {
             let (symptom, _) = PORT_WORDS.iter().find(|(_, word)| words == [*word])?;
             Some(*symptom)
         });
         facts.port = rows.value().and_then(|rows| rows.first().copied());
     }
 
-    fn merge(own: &mut BrokerFacts, reported: &mut BrokerFacts) {
-        own.settings.take_if_better(&mut reported.settings);
-        own.has_authorizer = own.has_authorizer.or(reported.has_authorizer);
-        own.cut_off = own.cut_off.take().or_else(|| reported.cut_off.take());
-        own.port = own.port.or(reported.port);
+    fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
+        local.settings.take_if_better(&mut reported.settings);
+        local.has_authorizer = local.has_authorizer.or(reported.has_authorizer);
+        local.cut_off = local.cut_off.take().or_else(|| reported.cut_off.take());
+        local.port = local.port.or(reported.port);
     }
 }
 

@@ -1,5 +1,6 @@
-//! What the file of each fact provides: its query and schedule, its merge, and its encoding. The
-//! same file says why the fact can be missing, for its row in `needs.rs`.
+//! The traits that each kind of fact implements in its own file: for its query and schedule, its
+//! encoding and its merge. That file also says why the fact can be missing, for its row in
+//! `needs.rs`.
 
 use std::collections::BTreeSet;
 
@@ -8,29 +9,31 @@ use kraftd_core::types::{Instant, NodeId, Offset, Uuid};
 
 use super::job::{Outcome, Plan, Task};
 use crate::facts::broker::BrokerFacts;
-use crate::facts::entry::{Incoming, Outgoing};
+use crate::facts::entry::{EntryReader, EntryWriter};
 
-/// The metadata, as a meter gets it in each tick.
+/// The metadata and the time, which a meter gets in each tick.
 #[derive(Clone, Copy)]
 pub struct Present<'a> {
     pub image: &'a Image,
     /// The last offset that the image has; `None` without the metadata log.
     pub offset: Option<Offset>,
-    /// From this level on, a disk is urgent.
+    /// The disk usage, in percent, from which a volume is urgent.
     pub warn_percent: i64,
     pub now: Instant,
 }
 
-/// The highest values of all brokers that have told their settings.
+/// The highest values of two configs among all brokers that have reported their configs.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Limits {
-    pub(super) transaction_ms: Option<u64>,
+pub(super) struct HighestConfigs {
+    /// `transaction.max.timeout.ms`.
+    pub(super) transaction_timeout_ms: Option<u64>,
+    /// `min.insync.replicas`.
     pub(super) min_isr: Option<usize>,
 }
 
-/// What a gauge knows besides its own answers.
+/// What a gauge knows of its broker and of the cluster, besides the results of its own queries.
 #[derive(Clone, Copy)]
-pub(super) struct Moment<'a> {
+pub(super) struct GaugeContext<'a> {
     pub(super) image: &'a Image,
     pub(super) offset: Option<Offset>,
     pub(super) warn_percent: i64,
@@ -38,26 +41,27 @@ pub(super) struct Moment<'a> {
     pub(super) plan: &'a Plan,
     pub(super) broker: i32,
     pub(super) phase: BrokerPhase,
-    /// The time between two frequent queries of one broker.
+    /// The interval at which frequent queries go to one broker.
     pub(super) period_ms: u64,
-    /// The topics on which the login lacks DESCRIBE.
+    /// The topics on which the principal lacks DESCRIBE.
     pub(super) hidden: &'a BTreeSet<Uuid>,
-    /// The login has been denied so often that queries of offsets pause.
-    pub(super) is_denied: bool,
-    pub(super) limits: Limits,
+    /// Whether the principal has been denied so often that queries of offsets are suspended.
+    pub(super) are_offsets_suspended: bool,
+    pub(super) highest_configs: HighestConfigs,
+    /// Whether lagging or new replicas on the broker are copying messages from their leaders.
     pub(super) is_copying: bool,
 }
 
-impl Moment<'_> {
+impl GaugeContext<'_> {
     pub(super) fn is_active(&self) -> bool {
         self.phase == BrokerPhase::Active
     }
 
-    /// The defaults of all brokers, and this broker's own settings.
-    pub(super) fn dynamic_settings(&self) -> [Option<ConfigMap>; 2] {
+    /// The dynamic configs that apply to this broker: the cluster-wide defaults, and its own.
+    pub(super) fn dynamic_configs(&self) -> [Option<ConfigMap>; 2] {
         let defaults = self.image.config(&ConfigResource::all_brokers());
-        let own = self.image.node_config(NodeId(self.broker));
-        [defaults.cloned(), own.cloned()]
+        let per_broker = self.image.node_config(NodeId(self.broker));
+        [defaults.cloned(), per_broker.cloned()]
     }
 
     pub(super) fn reads_offsets(&self) -> bool {
@@ -65,51 +69,57 @@ impl Moment<'_> {
     }
 }
 
-/// How long a command must watch, the longest last.
+/// How much longer a command must measure, from the shortest to the longest time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Wait {
     No,
-    /// A first look has left questions.
+    /// The first results leave questions that a few more queries can answer.
     Briefly,
-    /// Only a whole watch can settle a suspicion.
+    /// Only the full measuring time can confirm or refute a suspicion.
     Long,
 }
 
 /// Measures one kind of fact at one broker.
 pub(super) trait Gauge {
-    /// The time since which a query is due, or will be. The meter calls this in each tick.
-    fn due(&mut self, at: &Moment<'_>) -> Option<Instant>;
+    /// The time at which the next query is or was due, or `None` if the gauge wants none. The meter
+    /// calls this in each tick, so the gauge can also update its schedule here.
+    fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant>;
 
-    /// The query that is due. [`Self::learn`] follows before the next call.
-    fn task(&mut self, at: &Moment<'_>) -> Option<Task>;
+    /// Returns the query that is due. If there is one, [`Self::handle_outcome`] follows before the
+    /// next call.
+    fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task>;
 
-    fn learn(&mut self, task: Task, outcome: Outcome, at: &Moment<'_>);
+    /// Takes the outcome of a query, and schedules the next one.
+    fn handle_outcome(&mut self, task: Task, outcome: Outcome, context: &GaugeContext<'_>);
 
-    fn add_to(&self, facts: &mut BrokerFacts, at: &Moment<'_>);
+    /// Adds what the gauge has measured to the broker's facts.
+    fn add_to(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>);
 
-    /// The broker has a new registration or phase. Forgets what does not hold any more.
-    fn restart(&mut self, is_same_process: bool, at: &Moment<'_>);
+    /// Forgets what no longer holds after the broker got a new registration or phase.
+    fn restart(&mut self, is_same_process: bool, context: &GaugeContext<'_>);
 
-    /// The login may have got a right.
+    /// Retries a failed query by `time` at the latest, because the principal may have been granted
+    /// a permission.
     fn retry_by(&mut self, time: Instant);
 
-    fn wait(&self, _at: &Moment<'_>) -> Wait {
+    /// How much longer a command must measure for the sake of this gauge.
+    fn wait(&self, _context: &GaugeContext<'_>) -> Wait {
         Wait::No
     }
 
-    /// For a sweep over all partitions or topics: a node starts one such query in this time,
-    /// whatever the number of brokers.
+    /// The least time between two queries of this gauge across all brokers. With it, a sweep over
+    /// all partitions or topics costs a node the same whatever the number of brokers.
     fn spacing_ms(&self) -> u64 {
         0
     }
 }
 
-/// How one kind of fact travels in the leader's report.
-pub(super) trait Reported {
-    fn encode(facts: &BrokerFacts, entry: &mut Outgoing<'_>);
+/// How one kind of fact is written to the leader's report, read from it, and merged.
+pub(super) trait ReportedFact {
+    fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>);
 
-    fn decode(entry: &Incoming<'_>, facts: &mut BrokerFacts);
+    fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts);
 
-    /// Adds the leader's fact to that of this process.
-    fn merge(own: &mut BrokerFacts, reported: &mut BrokerFacts);
+    /// Combines the fact that the leader has reported with the one that this process has measured.
+    fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts);
 }

@@ -1,4 +1,4 @@
-//! Whether the settings in force at a broker are those of the metadata log. A broker can keep the
+//! Whether the effective configs of a broker are those in the metadata log. A broker can keep the
 //! configs of a deleted topic, get a removed config back from its snapshot, and refuse all
 //! cluster-wide configs at its start.
 //!
@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kraftd_common::layers::{Description, Layer, Layers, Place, Question};
+use kraftd_common::layers::{Description, Layers, Place, Question};
 use kraftd_common::pause::Pause;
 use kraftd_common::reason::{Reason, Right};
 use kraftd_core::controller::configs::releases::why_unreadable;
@@ -17,27 +17,31 @@ use kraftd_core::keys::{self, BROKER, Key, Mode, TOPIC};
 use kraftd_core::types::{ErrorCode, Instant, NodeId};
 
 use super::defaults::{self, TopicDefaults};
-use super::gauge::{Gauge, Moment, Reported, Wait};
+use super::gauge::{Gauge, GaugeContext, ReportedFact, Wait};
 use super::job::{Outcome, Pace, Task};
 use crate::facts::broker::{BrokerFacts, Difference};
-use crate::facts::entry::{Incoming, Outgoing};
+use crate::facts::entry::{EntryReader, EntryWriter};
 use crate::facts::fact::Fact;
 use crate::facts::missing::{Missing, log};
 use crate::facts::subject::Subject;
 
-const NAME: &str = "in-force";
-/// A broker shows a change before it has acted on it.
+const PART_NAME: &str = "in-force";
+/// The time that a broker gets to apply a change, which it shows before it has acted on it.
 const SETTLE_MS: u64 = 2_000;
-/// Between further readings of a difference.
-const REPEAT_MS: u64 = 10_000;
-/// The pause after all topics of a broker, and the period of its own settings.
-const SWEEP_MS: u64 = 60_000;
-const OWN_MS: u64 = 3_600_000;
-/// A node reads so many topics in this time, in the whole cluster. A command reads more.
-const STEADY_TOPICS: usize = 50;
+/// The interval between the readings of a difference, from the second one on.
+const REREAD_INTERVAL_MS: u64 = 10_000;
+/// The time from the end of one sweep over all topics of a broker to the start of the next.
+const SWEEP_INTERVAL_MS: u64 = 60_000;
+/// The interval between the readings of a broker's own configs.
+const BROKER_CONFIGS_INTERVAL_MS: u64 = 3_600_000;
+/// The most topics in one query of a running node, which sends one such query in `SPACING_MS` to
+/// the whole cluster.
+const STEADY_BATCH_MAX: usize = 50;
 const SPACING_MS: u64 = 1_000;
-const QUICK_TOPICS: usize = 250;
-/// Limits the memory and the report.
+/// The most topics in one query of a command.
+const QUICK_BATCH_MAX: usize = 250;
+/// The most suspects and differences of one broker, which limits the memory and the size of the
+/// report.
 const SUSPECTS_MAX: usize = 20;
 const VALUE_CHARS_MAX: usize = 200;
 /// The places of dynamic configs, with their names in a report.
@@ -48,8 +52,8 @@ const SOURCES: [(Place, &str); 3] = [
 ];
 
 fn source_name(place: Place) -> Option<&'static str> {
-    let found = SOURCES.iter().find(|(known, _)| *known == place);
-    found.map(|(_, name)| *name)
+    let (_, name) = SOURCES.iter().find(|(source, _)| *source == place)?;
+    Some(name)
 }
 
 impl Difference {
@@ -60,78 +64,110 @@ impl Difference {
             && self.source == other.source
     }
 
-    /// Whether the log has reached the reading, and has not changed the key since.
+    /// Whether the difference still applies: the subject's log has reached the offset of the
+    /// reading, and still has the same value.
     pub(crate) fn holds(&self, subject: &Subject<'_>, broker: i32) -> bool {
         let image = subject.image();
         let value = match &*self.topic {
-            "" => of_broker(image, broker, &self.key),
+            "" => logged_broker_value(image, broker, &self.key),
             name => match image.topic_by_name(name) {
-                Some(topic) => topic.config().and_then(|all| all.get(&self.key)),
+                Some(topic) => topic.config().and_then(|configs| configs.get(&self.key)),
                 None => return false,
             },
         };
+
         let has_reached = subject
             .facts
             .source
             .offset
             .is_some_and(|end| end.0 >= self.offset);
-        has_reached && cut(value) == self.logged
+        has_reached && truncated(value) == self.logged
     }
 }
 
-fn cut(value: Option<&str>) -> String {
-    let letters = value.unwrap_or_default().trim().chars();
-    letters.take(VALUE_CHARS_MAX).collect()
+fn truncated(value: Option<&str>) -> String {
+    let characters = value.unwrap_or_default().trim().chars();
+    characters.take(VALUE_CHARS_MAX).collect()
 }
 
-/// The dynamic value that a broker must apply.
-fn of_broker<'a>(image: &'a Image, broker: i32, key: &str) -> Option<&'a str> {
-    let at = |resource| image.config(&resource)?.get(key);
-    let is_cluster_wide = keys::find(key).is_some_and(|known| known.mode == Mode::ClusterWide);
-    let of_cluster = || at(ConfigResource::all_brokers()).filter(|_| is_cluster_wide);
-    at(ConfigResource::broker(NodeId(broker))).or_else(of_cluster)
+/// The dynamic value in the metadata log that a broker must apply: its own, or else the
+/// cluster-wide default.
+fn logged_broker_value<'a>(image: &'a Image, broker: i32, key: &str) -> Option<&'a str> {
+    let value_of = |resource| image.config(&resource)?.get(key);
+    if let Some(value) = value_of(ConfigResource::broker(NodeId(broker))) {
+        return Some(value);
+    }
+
+    let is_cluster_wide =
+        keys::find(key).is_some_and(|definition| definition.mode == Mode::ClusterWide);
+    if !is_cluster_wide {
+        return None;
+    }
+    value_of(ConfigResource::all_brokers())
 }
 
-/// A broker writes a value as it has parsed it, and resolves the variables of its providers.
-fn differ(key: &Key, in_force: Option<&str>, logged: Option<&str>) -> bool {
+/// Whether the effective value of a config differs from the one in the metadata log.
+fn values_differ(key: &Key, in_force: Option<&str>, logged: Option<&str>) -> bool {
+    // A broker resolves the variables of its config providers, so their values cannot be compared.
+    if logged.is_some_and(|text| text.contains("${")) {
+        return false;
+    }
+
+    // A broker reports a value as it has parsed it, not as it was written.
     let parse = |text: &str| key.read(text).map_err(|_| text.trim().to_lowercase());
-    !logged.is_some_and(|text| text.contains("${")) && in_force.map(parse) != logged.map(parse)
+    in_force.map(parse) != logged.map(parse)
 }
 
-fn compare(topic: &str, described: &Layers, offset: i64, at: &Moment<'_>) -> Vec<Difference> {
+/// Compares the configs that a broker has described at `offset` with the metadata log. An empty
+/// `topic` stands for the broker's own configs.
+fn compare(
+    topic: &str,
+    described: &Layers,
+    offset: i64,
+    context: &GaugeContext<'_>,
+) -> Vec<Difference> {
     let kind = if topic.is_empty() { BROKER } else { TOPIC };
+
     let differences = described.iter().filter_map(|(name, layers)| {
-        let key = keys::find_in(kind, name).filter(|_| !keys::is_secret(kind, name))?;
-        let (first, logged) = match kind {
-            TOPIC => (
-                layers.first().filter(|layer| layer.place == Place::Topic),
-                at.image.topic_config(topic).and_then(|all| all.get(name)),
-            ),
-            _ => {
-                let logged = of_broker(at.image, at.broker, name);
-                // `setting-invalid` and `setting-not-dynamic` report these.
-                let is_void = |text| why_unreadable(at.image, name, text).is_some();
-                if key.mode == Mode::ReadOnly || logged.is_some_and(is_void) {
-                    return None;
-                }
-                let is_dynamic =
-                    |layer: &&Layer| matches!(layer.place, Place::Broker | Place::Cluster);
-                (
-                    layers
-                        .first()
-                        .filter(|layer| logged.is_some() || is_dynamic(layer)),
-                    logged,
-                )
+        let key = keys::find_in(kind, name)?;
+        if keys::is_secret(kind, name) {
+            return None;
+        }
+
+        let logged = if kind == TOPIC {
+            context
+                .image
+                .topic_config(topic)
+                .and_then(|configs| configs.get(name))
+        } else {
+            // The checks `setting-invalid` and `setting-not-dynamic` report the values that no
+            // broker applies.
+            let logged = logged_broker_value(context.image, context.broker, name);
+            let is_unreadable = |text| why_unreadable(context.image, name, text).is_some();
+            if key.mode == Mode::ReadOnly || logged.is_some_and(is_unreadable) {
+                return None;
             }
+            logged
         };
-        let in_force = first.map(|layer| layer.value.as_str());
-        differ(key, in_force, logged).then(|| Difference {
+
+        // A value that a topic inherits is not its own. A static value of a broker matters only if
+        // the log has a value that should replace it.
+        let effective = layers.first().filter(|layer| {
+            if kind == TOPIC {
+                layer.place == Place::Topic
+            } else {
+                logged.is_some() || matches!(layer.place, Place::Broker | Place::Cluster)
+            }
+        });
+
+        let in_force = effective.map(|layer| layer.value.as_str());
+        values_differ(key, in_force, logged).then(|| Difference {
             topic: topic.to_owned(),
             key: name.clone(),
-            in_force: cut(in_force),
-            logged: cut(logged),
+            in_force: truncated(in_force),
+            logged: truncated(logged),
             default: None,
-            source: first
+            source: effective
                 .map(|layer| layer.place)
                 .filter(|place| source_name(*place).is_some()),
             offset,
@@ -140,69 +176,84 @@ fn compare(topic: &str, described: &Layers, offset: i64, at: &Moment<'_>) -> Vec
     differences.collect()
 }
 
-/// The differences of one topic, or of the broker.
+/// The differences in the configs of one topic, or in the broker's own configs.
 struct Suspect {
     differences: Vec<Difference>,
-    /// The end of the log at the first reading.
+    /// The last offset of the metadata log at the first reading.
     log_offset: i64,
     is_confirmed: bool,
-    next: Instant,
+    next_reading: Instant,
 }
 
+/// The gauge that compares the effective configs of one broker with the metadata log.
 #[derive(Default)]
-pub(super) struct InForce {
-    /// By topic; the broker itself has the empty name.
+pub(super) struct EffectiveConfigs {
+    /// The suspects by topic name. The empty name stands for the broker's own configs.
     suspects: BTreeMap<String, Suspect>,
-    /// The defaults of all brokers, and the broker's own values.
+    /// The dynamic configs at the last tick: the cluster-wide defaults, and the broker's own.
     dynamic: [Option<ConfigMap>; 2],
     topic_defaults: TopicDefaults,
-    /// For each of the broker's own configs that differs: [`Difference::default`].
+    /// The [`Difference::default`] of each of the broker's own configs that differs, by config
+    /// name.
     broker_defaults: BTreeMap<String, Option<String>>,
-    next_own: Instant,
+    next_broker_query: Instant,
     next_sweep: Instant,
-    /// The rest of the running sweep.
+    /// The topics that the running sweep has not read yet.
     queue: Vec<Arc<str>>,
-    /// A broker logs each topic that the login may not describe, so the requests grow from one.
-    size: usize,
+    /// The number of topics for the next request. It grows from one, because a broker logs each
+    /// topic that the principal may not describe.
+    batch_size: usize,
     has_swept: bool,
-    has_closed_topic: bool,
+    /// Whether the broker has denied DESCRIBE_CONFIGS on a topic in the latest sweep.
+    has_denied_topic: bool,
     failure: Option<Reason>,
-    pause: Pause,
-    paused_until: Instant,
+    backoff: Pause,
+    backoff_until: Instant,
 }
 
-impl InForce {
-    fn is_wanted(at: &Moment<'_>) -> bool {
-        at.is_active() && at.plan.reads_settings && at.offset.is_some()
+impl EffectiveConfigs {
+    fn is_wanted(context: &GaugeContext<'_>) -> bool {
+        context.is_active() && context.plan.reads_settings && context.offset.is_some()
     }
 
-    fn next_topics(&mut self, at: &Moment<'_>) -> Vec<String> {
+    /// Takes the next batch of topics from the sweep, and starts a new sweep if none is running.
+    fn take_next_topics(&mut self, context: &GaugeContext<'_>) -> Vec<String> {
         if self.queue.is_empty() {
-            let own = at.image.partitions_with_replica(NodeId(at.broker));
-            let wanted = own.map(|found| found.topic).filter(|topic| {
-                let only = at.plan.topic.as_deref();
-                only.is_none_or(|name| name == topic.name()) && !at.hidden.contains(&topic.id())
+            let partitions = context
+                .image
+                .partitions_with_replica(NodeId(context.broker));
+            let wanted = partitions.map(|partition| partition.topic).filter(|topic| {
+                let only_topic = context.plan.topic.as_deref();
+                only_topic.is_none_or(|name| name == topic.name())
+                    && !context.hidden.contains(&topic.id())
             });
-            self.queue = Vec::from_iter(BTreeSet::from_iter(wanted.map(|own| own.shared_name())));
-            self.has_closed_topic = false;
+            let names = BTreeSet::from_iter(wanted.map(|topic| topic.shared_name()));
+            self.queue = Vec::from_iter(names);
+            self.has_denied_topic = false;
         }
-        let size = match at.plan.pace {
-            Pace::Steady => self.size.clamp(1, STEADY_TOPICS),
-            // A command has asked which topics the login may describe.
-            Pace::Quick => QUICK_TOPICS,
+
+        let batch_size = match context.plan.pace {
+            Pace::Steady => self.batch_size.clamp(1, STEADY_BATCH_MAX),
+            // A command already knows which topics the principal may describe.
+            Pace::Quick => QUICK_BATCH_MAX,
         };
-        self.size = 8 * size;
-        let batch = self.queue.split_off(self.queue.len().saturating_sub(size));
+        self.batch_size = 8 * batch_size;
+        let batch = self
+            .queue
+            .split_off(self.queue.len().saturating_sub(batch_size));
+
         if self.queue.is_empty() {
+            // Free the queue's memory until the next sweep.
             self.queue = Vec::new();
-            self.next_sweep = at.now.plus_ms(SWEEP_MS);
+            self.next_sweep = context.now.plus_ms(SWEEP_INTERVAL_MS);
             self.has_swept |= batch.is_empty();
         }
         batch.iter().map(ToString::to_string).collect()
     }
 
-    /// Returns the topics of a failed request to the sweep. A suspect stays due by itself.
-    fn ask_again(&mut self, topics: &[String], now: Instant) {
+    /// Returns the topics of a failed request to the sweep, except for suspects, which stay due
+    /// anyway.
+    fn requeue(&mut self, topics: &[String], now: Instant) {
         for name in topics
             .iter()
             .filter(|name| !self.suspects.contains_key(*name))
@@ -213,13 +264,15 @@ impl InForce {
     }
 
     /// The differences in the broker's own configs.
-    fn own_differences(&self) -> &[Difference] {
-        self.suspects.get("").map_or(&[], |own| &own.differences)
+    fn broker_differences(&self) -> &[Difference] {
+        self.suspects
+            .get("")
+            .map_or(&[], |suspect| &suspect.differences)
     }
 
     fn lacks_broker_defaults(&self) -> bool {
-        let mut differences = self.own_differences().iter();
-        differences.any(|own| !self.broker_defaults.contains_key(&own.key))
+        let mut differences = self.broker_differences().iter();
+        differences.any(|difference| !self.broker_defaults.contains_key(&difference.key))
     }
 
     fn with_default(&self, difference: &Difference) -> Difference {
@@ -238,136 +291,174 @@ impl InForce {
         }
     }
 
-    fn judge(&mut self, name: &str, mut found: Vec<Difference>, offset: i64, at: &Moment<'_>) {
-        let old = self.suspects.remove(name);
+    /// Records the `differences` that a reading of topic `name` has shown while the broker's
+    /// metadata was at `offset`. An empty name stands for the broker's own configs.
+    fn record_reading(
+        &mut self,
+        name: &str,
+        mut differences: Vec<Difference>,
+        offset: i64,
+        context: &GaugeContext<'_>,
+    ) {
+        let previous = self.suspects.remove(name);
         let is_full = self.suspects.len() >= SUSPECTS_MAX && !name.is_empty();
-        if found.is_empty() || is_full {
+        if differences.is_empty() || is_full {
             return;
         }
-        let same = old.filter(|old| {
-            let mut pairs = old.differences.iter().zip(&found);
-            old.differences.len() == found.len() && pairs.all(|(old, new)| old.is_same(new))
+
+        let unchanged = previous.filter(|previous| {
+            let mut pairs = previous.differences.iter().zip(&differences);
+            previous.differences.len() == differences.len()
+                && pairs.all(|(old, new)| old.is_same(new))
         });
-        if same.is_none() && name.is_empty() {
-            // What lies below a config depends on where the broker has that config.
-            self.broker_defaults.clear();
-        }
-        let (log_offset, is_confirmed, next) = match same {
-            Some(old) => {
-                for new in &mut found {
-                    new.offset = old.differences[0].offset;
-                }
-                // A sweep can come sooner than the second reading.
-                let is_second = old.next <= at.now;
-                let is_confirmed = old.is_confirmed || (is_second && offset >= old.log_offset);
-                let next = if is_second {
-                    at.now.plus_ms(REPEAT_MS)
-                } else {
-                    old.next
-                };
-                (old.log_offset, is_confirmed, next)
+        let Some(mut suspect) = unchanged else {
+            // The default of a config depends on the source of its effective value, which may have
+            // changed.
+            if name.is_empty() {
+                self.broker_defaults.clear();
             }
-            None => (
-                at.offset.map_or(0, |end| end.0),
-                false,
-                at.now.plus_ms(SETTLE_MS),
-            ),
+            let suspect = Suspect {
+                differences,
+                log_offset: context.offset.map_or(0, |end| end.0),
+                is_confirmed: false,
+                next_reading: context.now.plus_ms(SETTLE_MS),
+            };
+            self.suspects.insert(name.to_owned(), suspect);
+            return;
         };
-        let suspect = Suspect {
-            differences: found,
-            log_offset,
-            is_confirmed,
-            next,
-        };
+
+        // The differences keep the offset at which they first showed.
+        for difference in &mut differences {
+            difference.offset = suspect.differences[0].offset;
+        }
+        suspect.differences = differences;
+
+        // A sweep can read the topic before the next reading is due, which confirms nothing.
+        if suspect.next_reading <= context.now {
+            suspect.is_confirmed |= offset >= suspect.log_offset;
+            suspect.next_reading = context.now.plus_ms(REREAD_INTERVAL_MS);
+        }
         self.suspects.insert(name.to_owned(), suspect);
     }
 
-    fn add_answer(&mut self, question: &Question, answer: &Description, at: &Moment<'_>) {
+    fn add_answer(
+        &mut self,
+        question: &Question,
+        answer: &Description,
+        context: &GaugeContext<'_>,
+    ) {
         let offset = answer.offset;
+
+        // The broker's configs with their synonyms show what its dynamic configs hide.
         if *question == Question::BROKER {
-            let differences = self.own_differences().iter();
-            let found =
-                differences.map(|own| (own.key.clone(), defaults::below(&answer.broker, own)));
-            self.broker_defaults = found.collect();
+            let broker_defaults = self.broker_differences().iter().map(|difference| {
+                let default = defaults::value_without_dynamic_config(&answer.broker, difference);
+                (difference.key.clone(), default)
+            });
+            self.broker_defaults = broker_defaults.collect();
             return;
         }
+
+        // Any other question without topics asks for the broker's effective configs.
         if question.topics.is_empty() {
-            self.next_own = at.now.plus_ms(OWN_MS);
+            self.next_broker_query = context.now.plus_ms(BROKER_CONFIGS_INTERVAL_MS);
             self.topic_defaults = defaults::of_topics(&answer.broker);
-            return self.judge("", compare("", &answer.broker, offset, at), offset, at);
+            let differences = compare("", &answer.broker, offset, context);
+            self.record_reading("", differences, offset, context);
+            return;
         }
+
         for name in &question.topics {
-            let result = answer.topics.get(name);
-            if matches!(result, Some(Err(ErrorCode::TopicAuthorizationFailed))) {
-                (self.has_closed_topic, self.size) = (true, 1);
-            }
-            let described = result.and_then(|result| result.as_ref().ok());
-            let described = described.filter(|_| at.image.topic_by_name(name).is_some());
-            let found = described.map(|layers| compare(name, layers, offset, at));
-            self.judge(name, found.unwrap_or_default(), offset, at);
+            let differences = match answer.topics.get(name) {
+                Some(Ok(layers)) if context.image.topic_by_name(name).is_some() => {
+                    compare(name, layers, offset, context)
+                }
+                Some(Err(ErrorCode::TopicAuthorizationFailed)) => {
+                    self.has_denied_topic = true;
+                    self.batch_size = 1;
+                    Vec::new()
+                }
+                _ => Vec::new(),
+            };
+            self.record_reading(name, differences, offset, context);
         }
         self.has_swept |= self.queue.is_empty();
     }
 
-    fn gap(&self, at: &Moment<'_>) -> Option<Reason> {
+    fn has_unconfirmed_suspect(&self) -> bool {
+        self.suspects.values().any(|suspect| !suspect.is_confirmed)
+    }
+
+    /// Why the list of confirmed differences may be incomplete.
+    fn gap(&self, context: &GaugeContext<'_>) -> Option<Reason> {
         let other = |clause: &str| Reason::Other(clause.to_owned());
-        let is_open = self.suspects.values().any(|own| !own.is_confirmed);
-        self.failure
-            .clone()
-            .or_else(|| {
-                self.has_closed_topic
-                    .then_some(Reason::Denied(Right::DescribeTopicConfigs))
-            })
-            .or_else(|| (!at.hidden.is_empty()).then_some(Reason::Denied(Right::DescribeTopics)))
-            .or_else(|| (!self.has_swept).then(|| other("not all topics have been compared yet")))
-            .or_else(|| {
-                is_open.then(|| other("a difference is not confirmed by a second poll yet"))
-            })
+        if let Some(failure) = &self.failure {
+            Some(failure.clone())
+        } else if self.has_denied_topic {
+            Some(Reason::Denied(Right::DescribeTopicConfigs))
+        } else if !context.hidden.is_empty() {
+            Some(Reason::Denied(Right::DescribeTopics))
+        } else if !self.has_swept {
+            Some(other("not all topics have been compared yet"))
+        } else if self.has_unconfirmed_suspect() {
+            Some(other("a difference is not confirmed by a second poll yet"))
+        } else {
+            None
+        }
     }
 }
 
-impl Gauge for InForce {
-    /// A new suspect and the broker's own settings come before the sweeps of all brokers.
-    fn due(&mut self, at: &Moment<'_>) -> Option<Instant> {
-        let present = at.dynamic_settings();
-        if present != self.dynamic {
-            self.dynamic = present;
+impl Gauge for EffectiveConfigs {
+    /// An unconfirmed suspect and the broker's own configs come before the sweeps of all brokers.
+    fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
+        let dynamic = context.dynamic_configs();
+        if dynamic != self.dynamic {
+            self.dynamic = dynamic;
             self.topic_defaults.clear();
             self.broker_defaults.clear();
-            self.next_own = self.next_own.min(at.now.plus_ms(SETTLE_MS));
+            self.next_broker_query = self.next_broker_query.min(context.now.plus_ms(SETTLE_MS));
         }
 
-        // A confirmed difference can last for days, and must not keep other brokers waiting.
-        let mut unconfirmed = self.suspects.values().filter(|own| !own.is_confirmed);
-        let is_urgent = self.next_own <= at.now
+        // A confirmed difference is not urgent. It can last for days, and must not keep other
+        // brokers waiting.
+        let mut unconfirmed = self
+            .suspects
+            .values()
+            .filter(|suspect| !suspect.is_confirmed);
+        let is_urgent = self.next_broker_query <= context.now
             || self.lacks_broker_defaults()
-            || unconfirmed.any(|own| own.next <= at.now);
-        let since = if is_urgent {
+            || unconfirmed.any(|suspect| suspect.next_reading <= context.now);
+        let due_at = if is_urgent {
             Instant(0)
         } else {
-            let repeats = self.suspects.values().map(|own| own.next);
+            let repeats = self.suspects.values().map(|suspect| suspect.next_reading);
             repeats.fold(self.next_sweep.plus_ms(1), Instant::min)
         };
-        (Self::is_wanted(at) && self.paused_until <= at.now).then_some(since)
+        (Self::is_wanted(context) && self.backoff_until <= context.now).then_some(due_at)
     }
 
-    fn task(&mut self, at: &Moment<'_>) -> Option<Task> {
+    fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task> {
         // Only the synonyms show the static config that a dynamic one hides.
         if self.lacks_broker_defaults() {
             return Some(Task::Describe(Question::BROKER));
         }
 
-        let due = self.suspects.iter().filter(|(_, own)| own.next <= at.now);
-        let mut topics = Vec::from_iter(due.map(|(name, _)| name.clone()));
-        if self.next_own <= at.now || topics.contains(&String::new()) {
-            // With synonyms, a broker shows the values that it has refused.
+        let due_suspects = self
+            .suspects
+            .iter()
+            .filter(|(_, suspect)| suspect.next_reading <= context.now);
+        let mut topics = Vec::from_iter(due_suspects.map(|(name, _)| name.clone()));
+        if self.next_broker_query <= context.now || topics.contains(&String::new()) {
+            // Synonyms are left out, because with them a broker also shows values that it has
+            // refused.
             return Some(Task::Describe(Question {
                 with_synonyms: false,
                 ..Question::BROKER
             }));
         }
+
         if topics.is_empty() {
-            topics = self.next_topics(at);
+            topics = self.take_next_topics(context);
         }
         (!topics.is_empty()).then_some(Task::Describe(Question {
             topics,
@@ -376,50 +467,54 @@ impl Gauge for InForce {
         }))
     }
 
-    fn learn(&mut self, task: Task, outcome: Outcome, at: &Moment<'_>) {
+    fn handle_outcome(&mut self, task: Task, outcome: Outcome, context: &GaugeContext<'_>) {
         let (Task::Describe(question), Outcome::Described(result)) = (task, outcome) else {
             return;
         };
         self.failure = result.as_ref().err().cloned();
-        let denial = Reason::Denied(Right::DescribeTopicConfigs);
-        let mut topics = result.iter().flat_map(|answer| answer.topics.values());
-        let is_denied = at.plan.pace == Pace::Steady
-            && topics.any(|own| matches!(own, Err(ErrorCode::TopicAuthorizationFailed)));
-        let failure = self
-            .failure
-            .as_ref()
-            .or_else(|| is_denied.then_some(&denial));
-        self.paused_until = at.now.plus_ms(self.pause.after_ms(failure, 0));
+
+        // A broker logs each denied topic, so a running node backs off after one as after a
+        // failure.
+        let mut topic_results = result.iter().flat_map(|answer| answer.topics.values());
+        let is_denied = context.plan.pace == Pace::Steady
+            && topic_results.any(|topic| matches!(topic, Err(ErrorCode::TopicAuthorizationFailed)));
+        let denial = is_denied.then_some(Reason::Denied(Right::DescribeTopicConfigs));
+        let failure = self.failure.as_ref().or(denial.as_ref());
+        self.backoff_until = context.now.plus_ms(self.backoff.after_ms(failure, 0));
+
         match &result {
-            Ok(answer) => self.add_answer(&question, answer, at),
-            Err(_) => self.ask_again(&question.topics, at.now),
+            Ok(answer) => self.add_answer(&question, answer, context),
+            Err(_) => self.requeue(&question.topics, context.now),
         }
     }
 
-    fn add_to(&self, facts: &mut BrokerFacts, at: &Moment<'_>) {
-        if Self::is_wanted(at) {
-            let confirmed = self.suspects.values().filter(|own| own.is_confirmed);
-            let differences = confirmed.flat_map(|own| &own.differences);
-            let differences = differences.map(|own| self.with_default(own));
-            facts.in_force = Fact::new(differences.take(SUSPECTS_MAX).collect(), self.gap(at));
+    fn add_to(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
+        if Self::is_wanted(context) {
+            let confirmed = self
+                .suspects
+                .values()
+                .filter(|suspect| suspect.is_confirmed);
+            let differences = confirmed.flat_map(|suspect| &suspect.differences);
+            let differences = differences.map(|difference| self.with_default(difference));
+            facts.in_force = Fact::new(differences.take(SUSPECTS_MAX).collect(), self.gap(context));
         }
     }
 
-    fn restart(&mut self, _: bool, at: &Moment<'_>) {
+    fn restart(&mut self, _: bool, context: &GaugeContext<'_>) {
         *self = Self {
-            paused_until: at.now.plus_ms(SETTLE_MS),
+            backoff_until: context.now.plus_ms(SETTLE_MS),
             ..Self::default()
         };
     }
 
     fn retry_by(&mut self, time: Instant) {
-        self.paused_until = self.paused_until.min(time);
+        self.backoff_until = self.backoff_until.min(time);
     }
 
-    fn wait(&self, at: &Moment<'_>) -> Wait {
-        if !Self::is_wanted(at) || self.failure.is_some() {
+    fn wait(&self, context: &GaugeContext<'_>) -> Wait {
+        if !Self::is_wanted(context) || self.failure.is_some() {
             Wait::No
-        } else if self.suspects.values().any(|own| !own.is_confirmed) {
+        } else if self.has_unconfirmed_suspect() {
             Wait::Long
         } else if self.has_swept {
             Wait::No
@@ -433,31 +528,32 @@ impl Gauge for InForce {
     }
 }
 
-impl Reported for InForce {
-    fn encode(facts: &BrokerFacts, entry: &mut Outgoing<'_>) {
-        let (value, gap) = entry.fitting(&facts.in_force);
-        let rows = value.into_iter().flatten().cloned().map(|own| {
-            let source = own.source.and_then(source_name).unwrap_or_default();
-            let has_default = own.default.is_some();
+impl ReportedFact for EffectiveConfigs {
+    fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
+        let (value, gap) = entry.value_and_gap(&facts.in_force);
+        let rows = value.into_iter().flatten().cloned().map(|difference| {
+            let source = difference.source.and_then(source_name).unwrap_or_default();
+            let has_default = difference.default.is_some();
             vec![
-                own.topic,
-                own.key,
-                own.in_force,
-                own.logged,
-                own.default.unwrap_or_default(),
-                own.offset.to_string(),
+                difference.topic,
+                difference.key,
+                difference.in_force,
+                difference.logged,
+                difference.default.unwrap_or_default(),
+                difference.offset.to_string(),
                 source.to_owned(),
                 has_default.to_string(),
             ]
         });
-        entry.part(NAME, gap, rows.collect());
+        entry.write_part(PART_NAME, gap, rows.collect());
     }
 
-    fn decode(entry: &Incoming<'_>, facts: &mut BrokerFacts) {
-        facts.in_force = entry.part(NAME, |words| {
+    fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
+        facts.in_force = entry.read_part(PART_NAME, |words| {
             let [topic, key, in_force, logged, default, offset] = words.first_chunk()?.clone();
 
-            // The row of 0.6.0 ends here. Its default can be Kafka's, where the broker has another.
+            // A row of release 0.6.0 ends here. Its default is ignored, because it can be Kafka's
+            // default although the broker has another.
             let word = |position: usize| words.get(position).map(String::as_str);
             let source = SOURCES.iter().find(|(_, name)| Some(*name) == word(6));
             let has_default = word(7) == Some("true");
@@ -474,19 +570,19 @@ impl Reported for InForce {
         });
     }
 
-    /// A whole reading of this process is the newer one, as just after a remedy.
-    fn merge(own: &mut BrokerFacts, reported: &mut BrokerFacts) {
-        if own.in_force.gap().is_some() {
-            own.in_force.take_if_longer(&mut reported.in_force);
+    /// If this process has a complete reading, that one counts, because it is newer. This matters
+    /// just after a fix.
+    fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
+        if local.in_force.gap().is_some() {
+            local.in_force.take_if_longer(&mut reported.in_force);
         }
     }
 }
 
 pub(in crate::facts) fn missing(subject: &Subject<'_>) -> Missing {
-    match log(subject) {
-        none if none.is_empty() && subject.image().partition_count() > 0 => {
-            subject.at_brokers(|broker| broker.in_force.gap())
-        }
-        missing => missing,
+    let missing_log = log(subject);
+    if !missing_log.is_empty() || subject.image().partition_count() == 0 {
+        return missing_log;
     }
+    subject.at_brokers(|broker| broker.in_force.gap())
 }

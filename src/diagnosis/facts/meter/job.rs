@@ -1,4 +1,4 @@
-//! The work of a meter and its results, as plain data.
+//! The jobs that a meter hands out and their outcomes, as plain data.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,25 +12,26 @@ use kraftd_core::records::readings::Stall;
 use kraftd_core::types::log_end::QueriedPartition;
 use kraftd_core::types::{BrokerEpoch, ErrorCode, Uuid};
 
-/// The pause between two calls of [`super::Meter::due`].
+/// The interval between two calls of [`super::Meter::due`].
 pub const TICK_MS: u64 = 250;
-/// A follower is late if it lacks a message that its leader had so long ago.
+/// A follower is late if it lacks a message that its leader already had this long ago.
 pub const LATE_MS: u64 = 40;
 
 /// What a meter measures, and how fast.
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub pace: Pace,
-    /// A query of a hung disk blocks a thread of the broker, so it needs a purpose.
+    /// Whether to query the log directories. A query of a hung disk blocks a thread of the broker,
+    /// so set this only if the result is needed.
     pub reads_disks: bool,
     pub reads_log_ends: bool,
     pub reads_settings: bool,
     pub times_responses: bool,
-    /// The user has named the listener of this meter, so clients use that listener.
+    /// Whether the user has named the listener that this meter uses, so that clients use it too.
     pub is_at_entrance: bool,
-    /// Only a new connection shows the present certificate.
+    /// Whether the listener uses TLS. Only a new connection shows its present certificate.
     pub has_tls: bool,
-    /// The only topic that interests the user.
+    /// The only topic that the user has asked about, if there is one.
     pub topic: Option<String>,
 }
 
@@ -49,15 +50,17 @@ impl Default for Plan {
     }
 }
 
+/// How often a meter queries the brokers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pace {
-    /// A controller or an observer, whose cost must not grow with the cluster.
+    /// The pace of a controller or an observer, whose cost must not grow with the cluster.
     Steady,
-    /// A command, for which a person waits.
+    /// The pace of a command, for which a person waits.
     Quick,
 }
 
 impl Pace {
+    /// The interval at which frequent queries go to one broker, in a cluster of so many `brokers`.
     pub(super) fn period_ms(self, brokers: usize) -> u64 {
         match self {
             Self::Steady => (200 * brokers as u64).max(5_000),
@@ -66,33 +69,38 @@ impl Pace {
     }
 }
 
+/// A task for one registration of a broker.
 #[derive(Debug)]
 pub struct Job {
     pub broker: i32,
     pub epoch: BrokerEpoch,
-    /// A broker has one running job of each gauge.
+    /// The index of the gauge that gets the outcome. A broker has at most one running job for each
+    /// slot.
     pub(super) slot: usize,
     pub task: Task,
 }
 
+/// What a job asks a broker.
 #[derive(Debug)]
 pub enum Task {
-    Disks {
-        with_sizes: bool,
-    },
+    /// Describe the log directories, and with `with_sizes` also the size of each replica.
+    Disks { with_sizes: bool },
+    /// Describe the configs of the broker or of topics.
     Describe(Question),
     /// Open a new connection, as a client would.
     Connect,
     /// Measure how long the broker takes for a cheap request.
     TimeResponse,
-    /// Read the leader's log ends, and after [`LATE_MS`] its high watermarks. Where those are
-    /// lower, read the ends of the peers, which are the followers.
+    /// Read the leader's log end offsets, and after [`LATE_MS`] its high watermarks. Where a high
+    /// watermark is still lower, read the log end offsets of the peers, which are the followers.
     Visit(Vec<Probe>),
-    /// Read the follower's log ends, and those of the peers, which are the leaders.
+    /// Read the follower's log end offsets, and those of the peers, which are the leaders.
     CatchUp(Vec<Probe>),
-    /// Describe these groups. After a refusal, check that the broker leads their partitions.
+    /// Describe these groups. After a coordinator error, check that the broker still leads their
+    /// partitions.
     Groups(Vec<GroupProbe>),
-    /// Read the high watermarks, the last stable offsets, and the starts of the blocked logs.
+    /// Read the high watermarks, the last stable offsets, and the log start offsets of the
+    /// partitions that a transaction blocks.
     Stability(Vec<Probe>),
 }
 
@@ -103,13 +111,15 @@ pub struct GroupProbe {
     pub partition: Stall,
 }
 
-/// A stable offset below the earlier high watermark shows an open transaction.
+/// The offsets that show open transactions. A partition has one if its last stable offset is below
+/// the high watermark that was read before.
 pub struct Stability {
     pub watermarks: Ends,
     pub stable: Ends,
     pub starts: Ends,
 }
 
+/// A partition whose offsets a task reads, at the job's broker and at `peers`.
 #[derive(Clone, Debug)]
 pub struct Probe {
     pub partition: QueriedPartition,
@@ -117,8 +127,8 @@ pub struct Probe {
 }
 
 impl Probe {
-    pub(super) fn new(found: FoundPartition<'_>, peers: Vec<i32>) -> Self {
-        let partition = queried_partition(found, None);
+    pub(super) fn new(found_partition: FoundPartition<'_>, peers: Vec<i32>) -> Self {
+        let partition = queried_partition(found_partition, None);
         Self { partition, peers }
     }
 
@@ -127,13 +137,15 @@ impl Probe {
     }
 }
 
+/// The result of a [`Task`].
 pub enum Outcome {
     Disks(Result<Vec<Directory>, Reason>),
     Described(Described),
     Ends(Ends),
     Connected(Result<Handshake, Reason>),
     ResponseMs(Result<u64, Reason>),
-    /// `None` for a partition that the broker does not lead any more.
+    /// The error code for each probed group. It is `None` if the broker no longer leads the group's
+    /// partition.
     Groups(Result<Vec<Option<ErrorCode>>, Reason>),
     Stability(Box<Stability>),
 }
@@ -142,7 +154,7 @@ impl Outcome {
     pub(super) fn denied_topics(&self) -> Option<&BTreeSet<Uuid>> {
         match self {
             Self::Ends(ends) => Some(&ends.denied),
-            Self::Stability(found) => Some(&found.watermarks.denied),
+            Self::Stability(stability) => Some(&stability.watermarks.denied),
             Self::Disks(_)
             | Self::Described(_)
             | Self::Connected(_)
@@ -152,12 +164,15 @@ impl Outcome {
     }
 }
 
+/// The offsets that one job has read.
 #[derive(Debug, Default)]
 pub struct Ends {
-    /// By partition and broker. For a follower, the high watermark can stand in.
+    /// The offsets by partition and broker. For a follower, the high watermark can stand in for its
+    /// log end offset.
     pub offsets: BTreeMap<(PartitionKey, i32), i64>,
+    /// The topics on which the principal was denied DESCRIBE.
     pub denied: BTreeSet<Uuid>,
-    /// Of the job's own broker.
+    /// Why the query of the job's own broker has failed.
     pub failure: Option<Reason>,
     pub round_trip_ms: Option<u64>,
 }

@@ -1,4 +1,4 @@
-//! How each broker copies from its leaders: whether it is slow, and whether it catches up.
+//! How each broker replicates from its leaders: whether it is slow, and whether it catches up.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,49 +8,52 @@ use kraftd_core::records::readings::{Progress, Slowness};
 use kraftd_core::types::{Instant, Uuid};
 
 use super::catch_up::CatchUp;
-use super::gauge::{Moment, Present, Reported, Wait};
+use super::gauge::{GaugeContext, Present, ReportedFact, Wait};
 use super::job::{Job, Outcome, Pace, Task};
 use super::lateness::Lateness;
 use super::visits::{BROKERS_MIN, Visits};
 use crate::facts::broker::{BrokerFacts, Replication};
-use crate::facts::entry::{Incoming, Outgoing, add_old_gap};
+use crate::facts::entry::{EntryReader, EntryWriter, add_old_gap};
 use crate::facts::fact::Fact;
 use crate::facts::missing::{Missing, because};
 use crate::facts::subject::Subject;
 
-/// A JVM is slow after its start.
+/// A JVM is slow after its start, so the delays of a broker do not count for this long.
 pub(crate) const WARM_UP_MS: u64 = 30_000;
-const NAME: &str = "replication";
+const PART_NAME: &str = "replication";
 
+/// The state of the offset queries to one broker.
 #[derive(Default)]
-struct Line {
+struct QueryState {
+    /// The end of the broker's warm-up; see [`WARM_UP_MS`].
     warm_from: Instant,
     failure: Option<Reason>,
-    /// Whether the last query has had an answer.
+    /// Whether the broker has responded to the last query.
     has_answered: bool,
 }
 
+/// Measures the replication of all brokers.
 #[derive(Default)]
-pub(super) struct Replicas {
-    lines: BTreeMap<i32, Line>,
+pub(super) struct ReplicationGauge {
+    query_states: BTreeMap<i32, QueryState>,
     visits: Visits,
     lateness: Lateness,
     catch_up: CatchUp,
 }
 
-/// Of all brokers.
-pub(super) struct Results {
+/// The slow followers and the progress of the lagging ones, in the whole cluster.
+pub(super) struct ReplicationResults {
     slow: Vec<Slowness>,
     progress: Vec<Progress>,
 }
 
-impl Replicas {
+impl ReplicationGauge {
     pub(super) fn restart(&mut self, broker: i32, now: Instant) {
-        let line = Line {
+        let state = QueryState {
             warm_from: now.plus_ms(WARM_UP_MS),
-            ..Line::default()
+            ..QueryState::default()
         };
-        self.lines.insert(broker, line);
+        self.query_states.insert(broker, state);
         self.lateness.forget(broker);
     }
 
@@ -58,31 +61,41 @@ impl Replicas {
         self.catch_up.is_copying(broker)
     }
 
-    pub(super) fn due(
+    pub(super) fn next_tasks(
         &mut self,
         Present { image, now, .. }: Present<'_>,
         pace: Pace,
         hidden: &BTreeSet<Uuid>,
     ) -> Vec<(i32, Task)> {
         let suspects = self.lateness.leaders_with_delays(now);
-        let mut tasks = self.visits.due(image, pace, &suspects, hidden);
-        tasks.extend(self.catch_up.due(image, pace, hidden, now));
+        let mut tasks = self.visits.next_tasks(image, pace, &suspects, hidden);
+        tasks.extend(self.catch_up.next_tasks(image, pace, hidden, now));
         tasks
     }
 
-    pub(super) fn learn(&mut self, job: Job, outcome: Outcome, now: Instant) {
+    pub(super) fn handle_outcome(&mut self, job: Job, outcome: Outcome, now: Instant) {
         let Outcome::Ends(ends) = outcome else { return };
-        let line = self.lines.entry(job.broker).or_default();
-        // A broker closes idle connections, so one failure after an answer shows nothing.
-        line.failure = ends.failure.clone().filter(|_| !line.has_answered);
-        line.has_answered = ends.failure.is_none();
+
+        // A broker closes idle connections, so the first failure after a response shows nothing.
+        let state = self.query_states.entry(job.broker).or_default();
+        state.failure = if state.has_answered {
+            None
+        } else {
+            ends.failure.clone()
+        };
+        state.has_answered = ends.failure.is_none();
+
         if let Task::Visit(probes) = &job.task {
-            let mut late = self.visits.learn(job.broker, probes, &ends);
-            late.retain(|id, _| self.lines.get(id).is_none_or(|line| line.warm_from <= now));
+            let mut followers = self.visits.add_offsets(job.broker, probes, &ends);
+            followers.retain(|id, _| {
+                self.query_states
+                    .get(id)
+                    .is_none_or(|state| state.warm_from <= now)
+            });
             self.lateness
-                .add(job.broker, &late, ends.round_trip_ms, now);
+                .add(job.broker, &followers, ends.round_trip_ms, now);
         } else if let Task::CatchUp(probes) = &job.task {
-            self.catch_up.learn(job.broker, probes, &ends, now);
+            self.catch_up.add_offsets(job.broker, probes, &ends, now);
         }
     }
 
@@ -96,64 +109,94 @@ impl Replicas {
         }
     }
 
-    pub(super) fn results(&self, image: &Image, now: Instant) -> Results {
-        Results {
-            slow: self.lateness.slow(image, now),
+    pub(super) fn results(&self, image: &Image, now: Instant) -> ReplicationResults {
+        ReplicationResults {
+            slow: self.lateness.slow_followers(image, now),
             progress: self.catch_up.progress(now),
         }
     }
 
-    pub(super) fn add_to(&self, facts: &mut BrokerFacts, all: &mut Results, at: &Moment<'_>) {
-        if !at.reads_offsets() {
+    /// Moves the part of `results` that concerns the context's broker into its facts.
+    pub(super) fn add_to(
+        &self,
+        facts: &mut BrokerFacts,
+        results: &mut ReplicationResults,
+        context: &GaugeContext<'_>,
+    ) {
+        if !context.reads_offsets() {
             return;
         }
-        let progress = all.progress.extract_if(.., |own| own.broker == at.broker);
+
+        let progress = results
+            .progress
+            .extract_if(.., |progress| progress.broker == context.broker);
         let replication = Replication {
             progress: progress.collect(),
-            slowness: all.slow.iter().find(|own| own.broker == at.broker).cloned(),
+            slowness: results
+                .slow
+                .iter()
+                .find(|slow| slow.broker == context.broker)
+                .cloned(),
         };
-        let denial = (!at.hidden.is_empty()).then_some(Reason::Denied(Right::DescribeTopics));
+
+        let denial = (!context.hidden.is_empty()).then_some(Reason::Denied(Right::DescribeTopics));
         let failure = self
-            .lines
-            .get(&at.broker)
-            .and_then(|line| line.failure.clone());
+            .query_states
+            .get(&context.broker)
+            .and_then(|state| state.failure.clone());
         facts.replication = Fact::new(replication, failure.or(denial));
     }
 }
 
-impl Reported for Replicas {
-    fn encode(facts: &BrokerFacts, entry: &mut Outgoing<'_>) {
-        let (value, gap) = entry.fitting(&facts.replication);
+impl ReportedFact for ReplicationGauge {
+    fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
+        let (value, gap) = entry.value_and_gap(&facts.replication);
         if let Some(replication) = value {
-            entry.all.slow.extend(replication.slowness.clone());
-            entry.all.progress.extend_from_slice(&replication.progress);
+            entry.readings.slow.extend(replication.slowness.clone());
+            entry
+                .readings
+                .progress
+                .extend_from_slice(&replication.progress);
         }
-        entry.coverage.offsets_gap = entry.gap(NAME, gap);
-        add_old_gap(&mut entry.all.without_offsets, entry.id, gap);
+        entry.coverage.offsets_gap = entry.write_gap(PART_NAME, gap);
+        add_old_gap(&mut entry.readings.without_offsets, entry.broker, gap);
     }
 
-    fn decode(entry: &Incoming<'_>, facts: &mut BrokerFacts) {
-        let (all, id) = (entry.all, entry.id);
-        let progress = all.progress.iter().filter(|known| known.broker == id);
+    fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
+        let progress = entry
+            .readings
+            .progress
+            .iter()
+            .filter(|progress| progress.broker == entry.broker);
         let replication = Replication {
-            slowness: all.slow.iter().find(|slow| slow.broker == id).cloned(),
+            slowness: entry
+                .readings
+                .slow
+                .iter()
+                .find(|slow| slow.broker == entry.broker)
+                .cloned(),
             progress: progress.cloned().collect(),
         };
-        facts.replication = Fact::new(replication, entry.gap(NAME, &entry.coverage.offsets_gap));
+        facts.replication = Fact::new(
+            replication,
+            entry.read_gap(PART_NAME, &entry.coverage.offsets_gap),
+        );
     }
 
-    fn merge(own: &mut BrokerFacts, reported: &mut BrokerFacts) {
-        match reported.is_replication_measured() {
-            true => own.replication = std::mem::take(&mut reported.replication),
-            false => own.replication.take_if_better(&mut reported.replication),
+    fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
+        if reported.is_replication_measured() {
+            local.replication = std::mem::take(&mut reported.replication);
+        } else {
+            local.replication.take_if_better(&mut reported.replication);
         }
     }
 }
 
 pub(in crate::facts) fn missing_log_ends(subject: &Subject<'_>) -> Missing {
-    match subject.has_followers() {
-        true => subject.at_brokers(|broker| broker.replication.gap()),
-        false => Vec::new(),
+    if subject.has_followers() {
+        subject.at_brokers(|broker| broker.replication.gap())
+    } else {
+        Vec::new()
     }
 }
 

@@ -6,50 +6,53 @@ use std::collections::{BTreeMap, VecDeque};
 use kraftd_common::reason::Reason;
 use kraftd_core::types::Instant;
 
-use super::gauge::{Gauge, Moment, Reported, Wait};
+use super::gauge::{Gauge, GaugeContext, ReportedFact, Wait};
 use super::job::{Outcome, Pace, TICK_MS, Task};
 use super::replication::WARM_UP_MS;
 use crate::facts::broker::{BrokerFacts, Brokers, SlowResponse};
-use crate::facts::entry::{Incoming, Outgoing};
+use crate::facts::entry::{EntryReader, EntryWriter};
 use crate::facts::fact::Fact;
 use crate::facts::missing::Missing;
 use crate::facts::subject::Subject;
 
-const NAME: &str = "responses";
+const PART_NAME: &str = "responses";
 /// A response is slow if it takes this long, and `PEER_FACTOR` times as long as those of the peers.
 const SLOW_MS: u64 = 2_000;
 const PEER_FACTOR: u64 = 4;
 /// A response counts for this time, or for three periods of a large cluster.
 const WINDOW_MS: u64 = 15_000;
-/// A command waits for a response that is so much later than usual.
+/// A command waits for a pending response once it is this much later than twice the slowest recent
+/// one.
 const OVERDUE_MS: u64 = 500;
 /// A command starts at most so many of these requests in one tick.
 const QUICK_REQUESTS_PER_TICK: u64 = 16;
 
 struct Sample {
-    at: Instant,
+    time: Instant,
     response_ms: u64,
 }
 
 /// A request without a response so far.
-struct Pending {
+struct PendingRequest {
     last_tick: Instant,
-    /// Leaves out the time in which this process did not run.
+    /// For how long the request has waited, without the time in which this process was stalled.
     waited_ms: u64,
 }
 
+/// The gauge for the response times of one broker.
 #[derive(Default)]
 pub(super) struct Responses {
     samples: VecDeque<Sample>,
-    pending: Option<Pending>,
+    pending: Option<PendingRequest>,
     failure: Option<Reason>,
-    next: Instant,
-    /// A JVM is slow after its start, so earlier responses do not count.
+    next_query: Instant,
+    /// The end of the broker's warm-up. A JVM is slow after its start, so slow responses before
+    /// this time do not count.
     warm_from: Instant,
 }
 
 /// Compares the slowest response of each broker with those of its peers. If all brokers are equally
-/// slow, the cause may be the link of this process, and none is named.
+/// slow, the cause may be the network of this process, so none counts as slow.
 pub fn add_slow_responses(brokers: &mut Brokers, slowest_ms: &BTreeMap<i32, u64>) {
     let mut sorted_ms = Vec::from_iter(slowest_ms.values().copied());
     sorted_ms.sort_unstable();
@@ -69,20 +72,23 @@ pub fn add_slow_responses(brokers: &mut Brokers, slowest_ms: &BTreeMap<i32, u64>
 }
 
 impl Responses {
-    /// `None` without a recent response.
-    pub(super) fn slowest_ms(&self, at: &Moment<'_>) -> Option<u64> {
-        let recent = self.samples.iter().filter(|sample| sample.is_recent(at));
+    /// The time of the broker's slowest recent response. `None` without a recent response.
+    pub(super) fn slowest_ms(&self, context: &GaugeContext<'_>) -> Option<u64> {
+        let recent = self
+            .samples
+            .iter()
+            .filter(|sample| sample.is_recent(context));
         recent.map(|sample| sample.response_ms).max()
     }
 }
 
 impl Sample {
-    fn is_recent(&self, at: &Moment<'_>) -> bool {
-        at.now.since(self.at) < WINDOW_MS.max(3 * at.period_ms)
+    fn is_recent(&self, context: &GaugeContext<'_>) -> bool {
+        context.now.since(self.time) < WINDOW_MS.max(3 * context.period_ms)
     }
 }
 
-impl Pending {
+impl PendingRequest {
     fn advance(&mut self, now: Instant) {
         // After a longer gap between two ticks, this process has stalled, and not the broker.
         self.waited_ms += now.since(self.last_tick).min(4 * TICK_MS);
@@ -90,47 +96,49 @@ impl Pending {
     }
 }
 
-fn interval_ms(at: &Moment<'_>) -> u64 {
-    match at.plan.pace {
-        Pace::Steady => at.period_ms,
-        // A short watch must not fall between two pauses of a broker.
-        Pace::Quick => TICK_MS * (at.image.brokers().len() as u64 / QUICK_REQUESTS_PER_TICK),
+fn interval_ms(context: &GaugeContext<'_>) -> u64 {
+    match context.plan.pace {
+        Pace::Steady => context.period_ms,
+        // A command asks as often as it may, so that its short measurement does not miss the pauses
+        // of a broker.
+        Pace::Quick => TICK_MS * (context.image.brokers().len() as u64 / QUICK_REQUESTS_PER_TICK),
     }
 }
 
 impl Gauge for Responses {
-    fn due(&mut self, at: &Moment<'_>) -> Option<Instant> {
+    fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
         if let Some(pending) = &mut self.pending {
-            pending.advance(at.now);
+            pending.advance(context.now);
         }
 
-        let has_peers = at.image.brokers().len() > 1;
-        (at.plan.times_responses && at.is_active() && has_peers).then_some(self.next)
+        let has_peers = context.image.brokers().len() > 1;
+        (context.plan.times_responses && context.is_active() && has_peers)
+            .then_some(self.next_query)
     }
 
-    fn task(&mut self, at: &Moment<'_>) -> Option<Task> {
-        self.pending = Some(Pending {
-            last_tick: at.now,
+    fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task> {
+        self.pending = Some(PendingRequest {
+            last_tick: context.now,
             waited_ms: 0,
         });
         Some(Task::TimeResponse)
     }
 
-    fn learn(&mut self, _: Task, outcome: Outcome, at: &Moment<'_>) {
+    fn handle_outcome(&mut self, _: Task, outcome: Outcome, context: &GaugeContext<'_>) {
         let Some(mut pending) = self.pending.take() else {
             return;
         };
-        pending.advance(at.now);
-        self.next = at.now.plus_ms(interval_ms(at));
-        self.samples.retain(|sample| sample.is_recent(at));
+        pending.advance(context.now);
+        self.next_query = context.now.plus_ms(interval_ms(context));
+        self.samples.retain(|sample| sample.is_recent(context));
 
         match outcome {
             Outcome::ResponseMs(Ok(measured_ms)) => {
                 let response_ms = measured_ms.min(pending.waited_ms);
-                let is_excused = at.now < self.warm_from && response_ms >= SLOW_MS;
-                if !is_excused {
+                let is_slow_in_warm_up = context.now < self.warm_from && response_ms >= SLOW_MS;
+                if !is_slow_in_warm_up {
                     self.samples.push_back(Sample {
-                        at: at.now,
+                        time: context.now,
                         response_ms,
                     });
                 }
@@ -142,31 +150,31 @@ impl Gauge for Responses {
     }
 
     /// [`add_slow_responses`] replaces this gap if the broker has responded.
-    fn add_to(&self, facts: &mut BrokerFacts, at: &Moment<'_>) {
-        if at.plan.times_responses && at.is_active() {
+    fn add_to(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
+        if context.plan.times_responses && context.is_active() {
             let why = self.failure.clone().unwrap_or(Reason::Unanswered);
             facts.slow_response = Fact::Missing(why);
         }
     }
 
-    fn restart(&mut self, _: bool, at: &Moment<'_>) {
+    fn restart(&mut self, _: bool, context: &GaugeContext<'_>) {
         *self = Self {
-            warm_from: at.now.plus_ms(WARM_UP_MS),
+            warm_from: context.now.plus_ms(WARM_UP_MS),
             ..Self::default()
         };
     }
 
     fn retry_by(&mut self, time: Instant) {
-        self.next = self.next.min(time);
+        self.next_query = self.next_query.min(time);
     }
 
-    fn wait(&self, at: &Moment<'_>) -> Wait {
+    fn wait(&self, context: &GaugeContext<'_>) -> Wait {
         let Some(pending) = &self.pending else {
             return Wait::No;
         };
 
         // One slow response is enough for the finding.
-        let slowest_ms = self.slowest_ms(at).unwrap_or(0);
+        let slowest_ms = self.slowest_ms(context).unwrap_or(0);
         let is_overdue = pending.waited_ms >= OVERDUE_MS + 2 * slowest_ms;
         if is_overdue && slowest_ms < SLOW_MS {
             Wait::Long
@@ -177,15 +185,15 @@ impl Gauge for Responses {
 }
 
 /// The report has only the times of slow brokers, so that the others can share an entry.
-impl Reported for Responses {
-    fn encode(facts: &BrokerFacts, entry: &mut Outgoing<'_>) {
+impl ReportedFact for Responses {
+    fn encode(facts: &BrokerFacts, entry: &mut EntryWriter<'_>) {
         let slow = facts.slow_response.value().copied().flatten();
         let row = slow.map(|slow| vec![slow.response_ms.to_string(), slow.peers_ms.to_string()]);
-        entry.part(NAME, facts.slow_response.gap(), Vec::from_iter(row));
+        entry.write_part(PART_NAME, facts.slow_response.gap(), Vec::from_iter(row));
     }
 
-    fn decode(entry: &Incoming<'_>, facts: &mut BrokerFacts) {
-        let rows = entry.part(NAME, |words| {
+    fn decode(entry: &EntryReader<'_>, facts: &mut BrokerFacts) {
+        let rows = entry.read_part(PART_NAME, |words| {
             Some(SlowResponse {
                 response_ms: words.first()?.parse().ok()?,
                 peers_ms: words.get(1)?.parse().ok()?,
@@ -195,11 +203,12 @@ impl Reported for Responses {
     }
 
     /// A prompt response at another time does not refute a slow one.
-    fn merge(own: &mut BrokerFacts, reported: &mut BrokerFacts) {
-        if own.slow_response.value() < reported.slow_response.value() {
-            own.slow_response = Fact::default();
+    fn merge(local: &mut BrokerFacts, reported: &mut BrokerFacts) {
+        if local.slow_response.value() < reported.slow_response.value() {
+            local.slow_response = Fact::default();
         }
-        own.slow_response
+        local
+            .slow_response
             .take_if_better(&mut reported.slow_response);
     }
 }

@@ -1,114 +1,146 @@
-//! How fast a volume fills. Retention deletes whole segments, so the level is a sawtooth, and only
-//! its lows show lasting growth.
+//! How fast a volume fills. Retention deletes whole segments, so the used space is a sawtooth, and
+//! only its lows show lasting growth.
 
 use std::collections::VecDeque;
 
 use kraftd_core::types::Instant;
 
 /// The present rate is the mean over this time.
-const PRESENT_MS: u64 = 60_000;
+const PRESENT_RATE_MS: u64 = 60_000;
+/// Two samples that are closer in time than this give no rate.
 const SPAN_MS_MIN: u64 = 900;
-/// Longer than the default pause between two runs of retention.
+/// The length of a [`Slice`]. It is longer than the default interval between two runs of retention.
 const SLICE_MS: u64 = 360_000;
 const SLICES_MAX: usize = 16;
-/// Growth lasts if the lows of so many complete slices have risen.
-const RISING: usize = 3;
-/// Enough samples for the longest confirmation, at a command's pace too.
+/// Growth counts as lasting if the lows of this many complete slices have risen.
+const RISING_SLICES: usize = 3;
+/// The most samples since the last deletion that are kept. That is enough for the longest
+/// confirmation, even at a command's pace.
 const CLIMB_LEVELS_MAX: usize = 32;
-/// Growth is confirmed if each of so many parts of the time has it. A burst spans at most two.
+/// Growth is confirmed if it shows in each of this many parts of the time. A burst spans at most
+/// two.
 const CLIMB_PARTS: usize = 3;
-/// In steady growth, the rates of those parts differ by at most this factor.
+/// In steady growth, the rates of the `CLIMB_PARTS` differ by at most this factor.
 const STEADY_FACTOR: i64 = 4;
 const HOUR_MS: u64 = 3_600_000;
-/// The load of many clusters repeats each day.
+/// For how many hours the highest levels are kept. The load of many clusters repeats each day.
 const HOURS_KEPT: u64 = 25;
 
+/// One sample of the used bytes of a volume.
 #[derive(Clone, Copy)]
 struct Level {
-    at: Instant,
+    time: Instant,
     used: i64,
 }
 
 impl Level {
-    /// Bytes per second, or 0.
+    /// The growth until `later` in bytes per second. It is 0 if the level has fallen, or if the
+    /// samples are too close.
     fn rate_to(self, later: Self) -> i64 {
-        match later.at.since(self.at) {
+        match later.time.since(self.time) {
             ..SPAN_MS_MIN => 0,
             ms => (later.used - self.used).max(0).saturating_mul(1_000) / ms.cast_signed(),
         }
     }
 }
 
+/// The summary of the samples in one period of [`SLICE_MS`].
 struct Slice {
     start: Instant,
     low: Level,
     /// The highest level that a deletion has followed, with the growth of one more sample.
     peak: i64,
-    /// The fastest growth before those deletions.
+    /// The fastest growth that preceded a deletion in this slice.
     rate: i64,
 }
 
-/// The time since the lows have last fallen, and what it takes to count as growth.
+/// The period since the lows have last fallen, with the thresholds from which its growth counts as
+/// lasting.
 #[derive(Default)]
 struct Rise {
     start: Instant,
+    /// The growth in bytes that the rate must explain since `start`.
     bytes_min: i64,
+    /// The used bytes that the newest low must reach.
     level_min: i64,
 }
 
+/// The history of the used space of one volume.
 #[derive(Default)]
 pub(super) struct Trend {
+    /// The samples from which the present rate is computed, oldest first.
     recent: VecDeque<Level>,
     /// The newest levels since the last deletion.
     climb: VecDeque<Level>,
     slices: VecDeque<Slice>,
     /// The highest level of each hour.
-    highs: VecDeque<Level>,
+    hourly_highs: VecDeque<Level>,
     rise: Rise,
     /// The fastest growth between two samples since the last deletion.
-    fastest: i64,
+    fastest_rate: i64,
 }
 
 impl Trend {
-    pub(super) fn add(&mut self, used: i64, total: i64, at: Instant) {
-        let level = Level { at, used };
+    /// Adds a sample of a volume of `total` bytes, of which `used` are in use.
+    pub(super) fn add(&mut self, used: i64, total: i64, time: Instant) {
+        let level = Level { time, used };
+
+        // A lower level shows a deletion. The volume can have grown for one more interval before
+        // it, so the peak includes the growth of the previous interval.
         let peak = match *self.recent.make_contiguous() {
             [.., before, last] if used < last.used => {
                 last.used.saturating_add((last.used - before.used).max(0))
             }
             _ => 0,
         };
-        let rate = if peak > 0 {
-            std::mem::take(&mut self.fastest)
+        let rate_before_deletion = if peak > 0 {
+            std::mem::take(&mut self.fastest_rate)
         } else {
             0
         };
-        self.fastest = self
-            .fastest
-            .max(self.recent.back().map_or(0, |last| last.rate_to(level)));
-        self.add_to_slices(level, peak, rate);
-        self.highs
-            .retain(|high| at.since(high.at) < HOURS_KEPT * HOUR_MS);
-        match self.highs.back_mut() {
-            Some(high) if at.since(high.at) < HOUR_MS => high.used = high.used.max(used),
-            _ => self.highs.push_back(level),
-        }
-        let previous = self.slices.iter().nth_back(1);
-        if previous.map_or(self.recent.is_empty(), |slice| used <= slice.low.used) {
-            // One tooth can last for hours. So a rise must take a tenth of the volume, and exceed
-            // each level from which the volume has come back.
-            let highest = self.highs.iter().map(|high| high.used).max();
-            self.rise = Rise {
-                start: at,
-                bytes_min: total / 10,
-                level_min: (used + total / 10).max(highest.unwrap_or(0) + total / 100),
-            };
-        }
+        let latest_rate = self.recent.back().map_or(0, |last| last.rate_to(level));
+        self.fastest_rate = self.fastest_rate.max(latest_rate);
+
+        self.add_to_slices(level, peak, rate_before_deletion);
+        self.add_to_hourly_highs(level);
+        self.restart_rise_if_fallen(level, total);
         self.add_to_climb(level);
+
         self.recent.push_back(level);
-        while self.recent.len() > 2 && at.since(self.recent[1].at) >= PRESENT_MS {
+        while self.recent.len() > 2 && time.since(self.recent[1].time) >= PRESENT_RATE_MS {
             self.recent.pop_front();
         }
+    }
+
+    fn add_to_hourly_highs(&mut self, level: Level) {
+        let age_ms = |high: &Level| level.time.since(high.time);
+        self.hourly_highs
+            .retain(|high| age_ms(high) < HOURS_KEPT * HOUR_MS);
+        match self.hourly_highs.back_mut() {
+            Some(high) if age_ms(high) < HOUR_MS => high.used = high.used.max(level.used),
+            _ => self.hourly_highs.push_back(level),
+        }
+    }
+
+    /// Starts a new rise at the first sample, and whenever the level is back at the low of the
+    /// previous slice.
+    fn restart_rise_if_fallen(&mut self, level: Level, total: i64) {
+        let is_new_rise = match self.slices.iter().nth_back(1) {
+            Some(previous) => level.used <= previous.low.used,
+            None => self.recent.is_empty(),
+        };
+        if !is_new_rise {
+            return;
+        }
+
+        // One tooth of the sawtooth can last for hours. So a rise must take a tenth of the volume,
+        // and exceed each level from which the volume has come back.
+        let highest = self.hourly_highs.iter().map(|high| high.used).max();
+        self.rise = Rise {
+            start: level.time,
+            bytes_min: total / 10,
+            level_min: (level.used + total / 10).max(highest.unwrap_or(0) + total / 100),
+        };
     }
 
     fn add_to_climb(&mut self, level: Level) {
@@ -130,8 +162,8 @@ impl Trend {
         // at least one interval between samples for each part.
         let window_end = self.climb.len().checked_sub(1)?;
         let latest_start = window_end.checked_sub(CLIMB_PARTS)?;
-        let end_time = self.climb[window_end].at;
-        let covers_span = |start: &usize| end_time.since(self.climb[*start].at) >= span_ms;
+        let end_time = self.climb[window_end].time;
+        let covers_span = |start: &usize| end_time.since(self.climb[*start].time) >= span_ms;
         let window_start = (0..=latest_start).rfind(covers_span)?;
 
         // The parts have about the same number of intervals. Each ends where the next one starts.
@@ -154,7 +186,7 @@ impl Trend {
         let Some(last) = self.recent.back() else {
             return 0;
         };
-        let covers_span = |level: &&Level| last.at.since(level.at) >= span_ms;
+        let covers_span = |level: &&Level| last.time.since(level.time) >= span_ms;
         let first = self
             .recent
             .iter()
@@ -165,7 +197,7 @@ impl Trend {
 
     fn add_to_slices(&mut self, level: Level, peak: i64, rate: i64) {
         match self.slices.back_mut() {
-            Some(slice) if level.at.since(slice.start) < SLICE_MS => {
+            Some(slice) if level.time.since(slice.start) < SLICE_MS => {
                 slice.peak = slice.peak.max(peak);
                 slice.rate = slice.rate.max(rate);
                 if level.used < slice.low.used {
@@ -173,7 +205,7 @@ impl Trend {
                 }
             }
             _ => self.slices.push_back(Slice {
-                start: level.at,
+                start: level.time,
                 low: level,
                 peak,
                 rate,
@@ -184,11 +216,14 @@ impl Trend {
         }
     }
 
-    /// The growth so far has a known end, as that of a reassignment.
-    pub(super) fn excuse_growth(&mut self) {
+    /// Excludes the growth so far from the lasting rate, because it has a known end, like that of a
+    /// reassignment.
+    pub(super) fn reset_lasting_growth(&mut self) {
         self.slices.clear();
     }
 
+    /// The present growth in bytes per second.
+    ///
     /// Below a level from which deletions have brought the volume back twice, only lasting growth
     /// counts. One deletion can be the work of a person, and deletions say nothing about a growth
     /// that is over twice as fast as before them.
@@ -197,29 +232,31 @@ impl Trend {
             return 0;
         };
         let rate = first.rate_to(*last);
-        let drops = self
+
+        let comparable_deletions = self
             .slices
             .iter()
             .filter(|slice| slice.peak >= last.used && slice.rate >= rate / 2);
-        match drops.count() {
+        match comparable_deletions.count() {
             0 | 1 => rate,
             _ => self.lasting_rate(),
         }
     }
 
-    /// The slowest rise from one low to the next. The low of the newest slice can still fall, so
-    /// that slice can only lower the result.
+    /// The growth in bytes per second that outlasts retention: the slowest rise from one low to the
+    /// next. The low of the newest slice can still fall, so that slice can only lower the result.
     pub(super) fn lasting_rate(&self) -> i64 {
-        let newest = self.slices.iter().rev().take(RISING + 1);
+        let newest = self.slices.iter().rev().take(RISING_SLICES + 1);
         let lows = Vec::from_iter(newest.map(|slice| slice.low));
-        if lows.len() <= RISING || lows[0].used < self.rise.level_min {
+        if lows.len() <= RISING_SLICES || lows[0].used < self.rise.level_min {
             return 0;
         }
+
         // The rate itself must explain the rise. A bulk load that has ended does not count.
-        let seconds = (lows[0].at.since(self.rise.start) / 1_000).cast_signed();
-        let lasts = |rate: &i64| rate.saturating_mul(seconds) >= self.rise.bytes_min;
+        let seconds = (lows[0].time.since(self.rise.start) / 1_000).cast_signed();
+        let explains_rise = |rate: &i64| rate.saturating_mul(seconds) >= self.rise.bytes_min;
         let rates = lows.windows(2).map(|pair| pair[1].rate_to(pair[0]));
-        rates.min().filter(lasts).unwrap_or(0)
+        rates.min().filter(explains_rise).unwrap_or(0)
     }
 }
 
