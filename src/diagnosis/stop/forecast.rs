@@ -1,4 +1,5 @@
-//! The effects of a stop on all partitions.
+//! The effects of a stop on all partitions. The controller's own rule, [`Stop::effect`], computes
+//! the effect on each partition; this module adds them up.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +14,7 @@ use kraftd_core::types::Diagnosis;
 use crate::facts::by_shape::ByShape;
 use crate::facts::listed::Listed;
 
-/// The outcomes in their order, with their keys in JSON.
+/// All outcomes in the order of their enum, the worst first, each with its JSON key.
 pub(super) const OUTCOMES: [(Outcome, &str); 5] = [
     (Outcome::LosesData, "losesData"),
     (Outcome::GoesOffline, "goesOffline"),
@@ -22,142 +23,173 @@ pub(super) const OUTCOMES: [(Outcome, &str); 5] = [
     (Outcome::NoReserve, "noReserve"),
 ];
 
+/// The states of brokers that matter for a stop, but that the metadata does not show.
+#[derive(Clone, Copy)]
+pub(super) struct BrokerStates<'a> {
+    /// The brokers that count as down, although they are not fenced.
+    pub(super) silent: &'a BTreeSet<i32>,
+    /// The brokers that run, although they are fenced.
+    pub(super) starting: &'a BTreeSet<i32>,
+    pub(super) sick: &'a [Diagnosis],
+}
+
+/// What would happen to the partitions if some nodes stopped now.
 #[derive(Default)]
 pub(super) struct Forecast {
+    /// The affected partitions for each of the [`OUTCOMES`].
     pub(super) outcomes: [Listed; OUTCOMES.len()],
-    /// Outages that also happen while all replicas are in sync.
+    /// The partitions that would have the same outage with all their replicas in sync.
     pub(super) unavoidable: Listed,
-    /// An unclean election is possible even then.
+    /// Whether a partition would risk an unclean election even with all its replicas in sync.
     pub(super) always_risks_data: bool,
-    /// Partitions that are worse off than they would be with all replicas in sync.
-    pub(super) avoidable: usize,
-    /// The replicas that those lack.
+    /// The number of partitions that would be worse off than with all their replicas in sync.
+    pub(super) avoidable_count: usize,
+    /// The brokers that must return or catch up to prevent the avoidable outages.
     pub(super) wait_for: BTreeSet<i32>,
-    /// The first partitions whose leader or ISR changes.
+    /// The partitions whose leader or ISR would change.
     pub(super) changed: Listed,
-    /// For each of them, a position in `states`.
-    pub(super) after: Vec<u32>,
-    pub(super) states: IndexSet<State, FixedState>,
-    /// On the nodes, running or not.
-    pub(super) replicas: usize,
-    /// Leaders on the nodes that get a successor.
-    pub(super) leaders: usize,
-    /// Partitions that accept writes afterwards only if their unknown minimum is low enough.
-    pub(super) assumed: usize,
-    /// Partitions that lose their sick leader, and then have only replicas that may not lead.
-    pub(super) stranded: usize,
+    /// For each partition that `changed` lists, the index of its new state in `states_after`.
+    pub(super) state_indexes: Vec<u32>,
+    /// The distinct combinations of leader and ISR after the stop.
+    pub(super) states_after: IndexSet<State, FixedState>,
+    /// The number of replicas on the stopping nodes, whether they run or not.
+    pub(super) replica_count: usize,
+    /// The number of partitions whose leader would stop and get a successor.
+    pub(super) leader_changes: usize,
+    /// The number of partitions that would accept writes only if their `min.insync.replicas`, which
+    /// is unknown, is low enough.
+    pub(super) unknown_min_isr_count: usize,
+    /// The number of partitions that would lose their sick leader, and then need an unclean
+    /// election.
+    pub(super) unclean_election_count: usize,
 }
 
 impl Forecast {
-    /// The brokers in `silent` count as stopped already; those in `starting` are fenced, but run.
-    /// Lists have at most `limit` entries.
+    /// Forecasts the stop of `nodes`. Each list of partitions gets at most `list_limit` names.
     pub(super) fn new(
         rules: Rules<'_>,
         defaults: &Defaults,
         nodes: &BTreeSet<i32>,
-        (silent, starting): (&BTreeSet<i32>, &BTreeSet<i32>),
-        sick: &[Diagnosis],
-        limit: usize,
+        brokers: BrokerStates<'_>,
+        list_limit: usize,
     ) -> Self {
         let ids = Vec::from_iter(nodes.iter().copied());
-
         let allows_unclean = allows_unclean(rules.image);
         let stops = |id| ids.contains(&id);
-        let (is_silent, is_starting) = (|id| silent.contains(&id), |id| starting.contains(&id));
-        let stop_of = |topic: TopicRef<'_>| Stop {
+        let is_silent = |id| brokers.silent.contains(&id);
+        let is_starting = |id| brokers.starting.contains(&id);
+        let stop_for_topic = |topic: TopicRef<'_>| Stop {
             rules,
             stops: &stops,
             is_silent: &is_silent,
             is_starting: &is_starting,
-            sick,
+            sick: brokers.sick,
             min_isr: defaults.with_config(topic.config()),
             allows_unclean: allows_unclean(topic.config()),
         };
-        let (mut forecast, mut shares) = (Self::default(), ByShape::default());
-        for found in rules.image.partitions_possibly_on(&ids) {
-            forecast.add(
-                Share::cached(&mut shares, &stop_of(found.topic), found),
-                found,
-                limit,
-            );
+
+        let mut forecast = Self::default();
+        let mut cache = ByShape::default();
+        for partition in rules.image.partitions_possibly_on(&ids) {
+            let stop = stop_for_topic(partition.topic);
+            let impact = PartitionImpact::cached(&mut cache, &stop, partition);
+            forecast.add(impact, partition, list_limit);
         }
-        for found in forecast.changed.find_in(rules.image) {
-            let share = Share::cached(&mut shares, &stop_of(found.topic), found);
-            let effect = share.effect.as_ref().expect("only an effect is a change");
-            let (position, _) = forecast.states.insert_full(effect.after.clone());
-            forecast.after.push(position as u32);
+
+        // Only the partitions that are listed by name need their new leader and ISR.
+        for partition in forecast.changed.find_in(rules.image) {
+            let stop = stop_for_topic(partition.topic);
+            let impact = PartitionImpact::cached(&mut cache, &stop, partition);
+            let effect = impact.effect.as_ref().expect("only an effect is a change");
+            let (index, _) = forecast.states_after.insert_full(effect.after.clone());
+            forecast.state_indexes.push(index as u32);
         }
         forecast
     }
 
-    fn add(&mut self, share: &Share, found: FoundPartition<'_>, limit: usize) {
-        self.replicas += share.replicas;
-        let Some(effect) = &share.effect else {
+    /// Adds one partition to the totals, and so decides whether it stands against the stop.
+    fn add(&mut self, impact: &PartitionImpact, partition: FoundPartition<'_>, list_limit: usize) {
+        self.replica_count += impact.stopping_replicas;
+        let Some(effect) = &impact.effect else {
             return;
         };
-        self.leaders += usize::from(share.moves_leader);
+        self.leader_changes += usize::from(impact.gets_new_leader);
+
         match (effect.outcome, &effect.missing) {
+            // Only sick brokers stop, which the partition cannot use anyway. That is no objection.
             (outcome, _) if effect.is_cure => {
-                let is_offline = outcome == Some(Outcome::GoesOffline);
-                self.stranded += usize::from(is_offline && share.has_other_replica);
+                let goes_offline = outcome == Some(Outcome::GoesOffline);
+                self.unclean_election_count +=
+                    usize::from(goes_offline && impact.has_remaining_replica);
             }
+            // The harm comes from replicas that are down or out of sync, so waiting can help.
             (_, Some(missing)) => {
-                self.avoidable += 1;
+                self.avoidable_count += 1;
                 self.wait_for.extend(missing);
             }
-            (None | Some(Outcome::NoReserve), _) => self.assumed += usize::from(share.is_assumed),
+            // The partition stays writable, provided that its min ISR is what we assume.
+            (None | Some(Outcome::NoReserve), _) => {
+                self.unknown_min_isr_count += usize::from(impact.is_min_isr_unknown);
+            }
+            // The rest would also happen with all replicas in sync. `--allow-unavoidable` accepts
+            // an outage, but no loss of data.
             (Some(Outcome::LosesData), _) => self.always_risks_data = true,
-            (Some(_), _) => self.unavoidable.add(limit, found),
+            (Some(_), _) => self.unavoidable.add(list_limit, partition),
         }
+
         if let Some(outcome) = effect.outcome {
-            self.outcomes[outcome as usize].add(limit, found);
+            self.outcomes[outcome as usize].add(list_limit, partition);
         }
-        if share.is_changed {
-            self.changed.add(limit, found);
+        if impact.changes_leader_or_isr {
+            self.changed.add(list_limit, partition);
         }
     }
 }
 
-/// What one partition adds to a forecast.
-struct Share {
+/// What the stop does to one partition.
+struct PartitionImpact {
+    /// The result of the controller's rule. `None` if none of the stopping replicas runs.
     effect: Option<Effect>,
-    /// On the nodes.
-    replicas: usize,
-    moves_leader: bool,
-    /// A replica runs on a broker that stays.
-    has_other_replica: bool,
-    /// The minimum of the next leader is unknown.
-    is_assumed: bool,
-    is_changed: bool,
+    /// The number of the partition's replicas that are on the stopping nodes.
+    stopping_replicas: usize,
+    /// Whether the leader stops, and another replica takes over.
+    gets_new_leader: bool,
+    /// Whether a replica runs on a broker that does not stop.
+    has_remaining_replica: bool,
+    /// Whether the `min.insync.replicas` that the leader would apply after the stop is unknown.
+    is_min_isr_unknown: bool,
+    changes_leader_or_isr: bool,
 }
 
-impl Share {
+impl PartitionImpact {
+    /// Computes the impact only once for partitions with the same state and the same topic configs.
     fn cached<'a>(
-        known: &'a mut ByShape<(Option<usize>, bool), Self>,
+        cache: &'a mut ByShape<(Option<usize>, bool), Self>,
         stop: &Stop<'_>,
-        found: FoundPartition<'_>,
+        partition: FoundPartition<'_>,
     ) -> &'a Self {
-        let settings = (stop.min_isr.own, stop.allows_unclean);
-        known.get(found.state, settings, || Self::of(stop, found))
+        let topic_configs = (stop.min_isr.own, stop.allows_unclean);
+        cache.get(partition.state, topic_configs, || {
+            Self::compute(stop, partition)
+        })
     }
 
-    fn of(stop: &Stop<'_>, found: FoundPartition<'_>) -> Self {
-        let (old, effect) = (found.state, stop.effect(found));
+    fn compute(stop: &Stop<'_>, partition: FoundPartition<'_>) -> Self {
+        let before = partition.state;
+        let effect = stop.effect(partition);
         let (leader, isr) = match &effect {
             Some(Effect { after, .. }) => (after.leader, &after.isr[..]),
-            None => (old.leader(), old.isr()),
+            None => (before.leader(), before.isr()),
         };
-        let stays = |id: &i32| !(stop.stops)(*id) && stop.rules.image.may_lead(old, *id);
+
+        let stops = stop.stops;
+        let keeps_running = |id: &i32| !stops(*id) && stop.rules.image.may_lead(before, *id);
         Self {
-            replicas: old
-                .replicas()
-                .iter()
-                .filter(|id| (stop.stops)(**id))
-                .count(),
-            moves_leader: (stop.stops)(old.leader()) && leader >= 0,
-            has_other_replica: old.replicas().iter().any(stays),
-            is_assumed: stop.min_isr.known_on_leader(leader).is_none(),
-            is_changed: leader != old.leader() || isr != old.isr(),
+            stopping_replicas: before.replicas().iter().filter(|id| stops(**id)).count(),
+            gets_new_leader: stops(before.leader()) && leader >= 0,
+            has_remaining_replica: before.replicas().iter().any(keeps_running),
+            is_min_isr_unknown: stop.min_isr.known_on_leader(leader).is_none(),
+            changes_leader_or_isr: leader != before.leader() || isr != before.isr(),
             effect,
         }
     }

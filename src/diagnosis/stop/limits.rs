@@ -1,4 +1,5 @@
-//! What a yes needs besides, if the metadata comes from the brokers.
+//! The additional conditions for a yes with broker access only. The metadata then comes from the
+//! brokers, which hide the topics and configs that the principal may not describe.
 
 use std::collections::BTreeSet;
 
@@ -7,25 +8,34 @@ use kraftd_core::types::NodeId;
 use super::question::{Evidence, Reply};
 use super::text::Objection;
 
-/// The forecast must have seen all replicas of the nodes, and the settings of their topics.
-pub(super) fn objection(
+/// Answers "unknown" if the forecast may have missed a replica on one of the `nodes`, or a
+/// `min.insync.replicas`. `has_min_isr` says whether the user has stated the brokers' value.
+pub(super) fn incomplete_metadata_objection(
     evidence: Evidence<'_>,
     nodes: &BTreeSet<i32>,
     has_min_isr: bool,
 ) -> Option<Objection> {
     let view = evidence.facts.source.broker_view()?;
-    let brokers = Vec::from_iter(
-        nodes
-            .iter()
-            .filter(|id| evidence.image.broker(NodeId(**id)).is_some()),
-    );
-    let hidden = brokers.iter().find_map(|id| view.why_hidden(**id));
-    let min_isr = || {
-        view.why_min_isr_unknown(evidence.image)
-            .filter(|_| !has_min_isr)
+
+    // A node that is only a controller has no replicas, so the topics do not matter for it.
+    let is_broker = |id: &&i32| evidence.image.broker(NodeId(**id)).is_some();
+    let brokers = Vec::from_iter(nodes.iter().filter(is_broker));
+    if brokers.is_empty() {
+        return None;
+    }
+
+    let why_broker_config_unknown = || {
+        if has_min_isr {
+            None
+        } else {
+            view.why_min_isr_unknown(evidence.image)
+        }
     };
-    let settings = view.why_settings_unknown().or_else(min_isr);
-    let doubt = hidden.or_else(|| settings.filter(|_| !brokers.is_empty()))?;
+    let doubt = brokers
+        .iter()
+        .find_map(|id| view.why_hidden(**id))
+        .or_else(|| view.why_settings_unknown())
+        .or_else(why_broker_config_unknown)?;
     Some(Objection {
         reply: Reply::Unknown,
         is_final: doubt.is_final,
@@ -33,28 +43,26 @@ pub(super) fn objection(
     })
 }
 
-/// The other active brokers that have not answered the query of their log directories.
-pub(super) fn unanswered(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<i32> {
-    let lists = evidence
-        .facts
-        .source
-        .broker_view()
-        .into_iter()
-        .flat_map(|view| &view.hidden_topics);
-    let ids = lists
-        .filter(|(_, list)| list.gap().is_some())
-        .map(|(id, _)| *id);
-    let is_active = |id| {
-        evidence
-            .image
-            .broker(NodeId(id))
-            .is_some_and(|broker| broker.is_active())
+/// The active brokers outside `nodes` that have not answered the query for their log directories.
+pub(super) fn unanswered_brokers(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<i32> {
+    let Some(view) = evidence.facts.source.broker_view() else {
+        return Vec::new();
     };
-    ids.filter(|id| is_active(*id) && !nodes.contains(id))
+    let is_active = |id| {
+        let broker = evidence.image.broker(NodeId(id));
+        broker.is_some_and(|broker| broker.is_active())
+    };
+
+    view.hidden_topics
+        .iter()
+        .filter(|(_, hidden_count)| hidden_count.gap().is_some())
+        .map(|(id, _)| *id)
+        .filter(|id| is_active(*id) && !nodes.contains(id))
         .collect()
 }
 
-pub(super) fn warning(evidence: Evidence<'_>) -> Option<String> {
+/// The warning that a yes carries if it is based on broker access only.
+pub(super) fn broker_access_warning(evidence: Evidence<'_>) -> Option<String> {
     let line =
         "Not checked: the connections between voters. This answer is based on broker access only.";
     evidence.facts.source.broker_view().map(|_| line.to_owned())

@@ -1,6 +1,24 @@
-//! Whether nodes can stop now. `docs/maintenance.md` has the rules.
+//! `kraftd can-stop`: whether some nodes can stop now. `docs/maintenance.md` describes the command.
 //!
-//! A wrong "yes" is the worst result, so a node counts only with evidence that it runs.
+//! A wrong "yes" is the worst result. So the answer relies on another node only if there is
+//! evidence that it runs. `Question::answer_for` applies these rules in this order:
+//!
+//! 1. The answer is **no** if:
+//!    * a second process tries to register the id of one of the nodes;
+//!    * the nodes leave permanently, but still have replicas or are still voters;
+//!    * a voter stops, and the voters that stay and are caught up are no majority;
+//!    * a partition would go offline, reject `acks=all`, recover later, or risk an unclean
+//!      election. A partition that a sick broker already blocks can be exempt.
+//! 2. Otherwise it is **unknown** if:
+//!    * the metadata comes from the brokers, and may lack topics or configs;
+//!    * a partition depends on a `min.insync.replicas` that kraftd does not know;
+//!    * a partition depends on another broker that may have died or stalled.
+//! 3. Otherwise it is **yes**.
+//! 4. Finally, any answer becomes **unknown** if the metadata may be outdated. So does a yes if the
+//!    quorum has no majority in sync.
+//!
+//! `--allow-unavoidable` accepts the outages that would also happen with all replicas and voters in
+//! sync. It never accepts the risk of an unclean election.
 
 mod forecast;
 mod limits;
@@ -19,65 +37,77 @@ use kraftd_core::types::silence::STOP_EVIDENCE_MS;
 use kraftd_core::types::{NodeId, NoteKind, Offset, quote};
 use serde_json::{Value, json};
 
-use self::forecast::{Forecast, OUTCOMES};
+use self::forecast::{BrokerStates, Forecast, OUTCOMES};
 pub use self::proof::Proof;
 pub use self::question::{Evidence, Nodes, Question, Reply};
 pub use self::text::survival;
+use self::text::{DoubtWording, Objection};
 pub use self::waves::waves;
 use super::facts::listed::{LISTED_MAX, names};
 use super::facts::quorum::QuorumView;
 use super::facts::subject::Subject;
 use crate::json_stream::Json;
 
+/// The answer of `can-stop`, with its reasons and the effects of the stop.
 pub struct Answer {
     pub reply: Reply,
-    /// Waiting cannot turn it into a yes.
+    /// Whether waiting cannot turn the answer into a yes.
     pub is_final: bool,
-    /// It waits only for followers that do not advance, or for the topics of a node that stops.
+    /// Whether the answer waits only for followers that make no progress, or for topics or configs
+    /// that the brokers have not reported. `--wait` gives up if that lasts.
     pub is_stuck: bool,
-    /// The reason first. Names from the cluster are not escaped.
+    /// The text of the answer, with the reason first. Names from the cluster are not escaped.
     pub lines: Vec<String>,
+    /// The offset in the metadata log on which the answer is based. `None` with broker access only.
     offset: Option<Offset>,
+    /// The ids of the nodes that are to stop.
     nodes: BTreeSet<i32>,
+    /// The other brokers that count as down, although they are not fenced.
     silent: BTreeSet<i32>,
+    /// The brokers and voters that must return or catch up before the stop.
     wait_for: BTreeSet<i32>,
     forecast: Forecast,
 }
 
 /// What the stop of a sick broker costs, by the forecast of `can-stop`.
 pub(super) struct Cost {
+    /// Whether the stop would harm a partition that the sick broker does not already block.
     pub(super) harms_others: bool,
-    /// A sentence, if partitions need `kraftd elect` afterwards.
+    /// The advice to run `kraftd elect`, if partitions need it after the stop.
     pub(super) election: Option<String>,
 }
 
 impl Cost {
     pub(super) fn of(subject: &Subject<'_>, id: i32) -> Self {
-        let (image, nodes) = (subject.image(), BTreeSet::from([id]));
-        let (silent, _) = absent(image, subject.quorum(), &nodes);
+        let nodes = BTreeSet::from([id]);
+        let (silent, _) = absent(subject.image(), subject.quorum(), &nodes);
         let sick = Vec::from_iter(subject.quorum().diagnoses().into_values());
+        let states = BrokerStates {
+            silent: &silent,
+            starting: &BTreeSet::new(),
+            sick: &sick,
+        };
         let defaults = &subject.counts.default_min_isr;
-        let it = Forecast::new(
-            subject.rules(),
-            defaults,
-            &nodes,
-            (&silent, &BTreeSet::new()),
-            &sick,
-            0,
-        );
+        let forecast = Forecast::new(subject.rules(), defaults, &nodes, states, 0);
+
+        let outages = forecast.avoidable_count + forecast.unavoidable.count;
         Self {
-            harms_others: it.avoidable + it.unavoidable.count > 0 || it.always_risks_data,
-            election: text::election(&it),
+            harms_others: outages > 0 || forecast.always_risks_data,
+            election: text::election_advice(&forecast),
         }
     }
 }
 
 impl Question<'_> {
+    /// Answers whether the nodes can stop, by the rules at the top of this module.
+    ///
     /// # Errors
     /// [`FailureKind::NotFound`] if a node or the rack does not exist.
     pub fn answer(&self, evidence: Evidence<'_>) -> Result<Answer, Failure> {
-        let ids = self.ids(evidence);
-        // The brokers do not know the controllers, so only the leader's report rules an id out.
+        let ids = self.node_ids(evidence);
+
+        // The brokers do not know the controllers. Without a list of the voters, an id that was not
+        // found may still be a controller.
         let lacks_voters =
             evidence.facts.source.broker_view().is_some() && evidence.quorum().voters.is_empty();
         if ids.is_err()
@@ -89,88 +119,118 @@ impl Question<'_> {
         Ok(self.answer_for(ids?, evidence))
     }
 
+    /// Answers for `nodes`, which all exist. The first objection decides between no and unknown.
     fn answer_for(&self, nodes: BTreeSet<i32>, evidence: Evidence<'_>) -> Answer {
         let image = evidence.image;
-        let defaults = Defaults::new(
-            image,
-            self.min_isr.or_else(|| evidence.facts.min_isr(image)),
-        );
-        let limit = if self.lists_all {
+        let quorum = evidence.quorum();
+        let min_isr = self.min_isr.or_else(|| evidence.facts.min_isr(image));
+        let defaults = Defaults::new(image, min_isr);
+        let list_limit = if self.lists_all {
             usize::MAX
         } else {
             LISTED_MAX
         };
-        let (silent, mut unseen) = absent(image, evidence.quorum(), &nodes);
-        unseen.extend(limits::unanswered(evidence, &nodes));
-        let starting = starting(evidence);
-        let sick = Vec::from_iter(evidence.quorum().diagnoses().into_values());
-        let without = |silent: &BTreeSet<i32>, limit| {
-            Forecast::new(
-                evidence.quorum().rules(image),
-                &defaults,
-                &nodes,
-                (silent, &starting),
-                &sick,
-                limit,
-            )
+
+        // Forecast the stop. Silent brokers count as down; unseen ones count as running, until they
+        // are examined below.
+        let (silent, mut unseen) = absent(image, quorum, &nodes);
+        unseen.extend(limits::unanswered_brokers(evidence, &nodes));
+        let starting = starting_brokers(evidence);
+        let sick = Vec::from_iter(quorum.diagnoses().into_values());
+        let forecast_without = |down: &BTreeSet<i32>, list_limit| {
+            let states = BrokerStates {
+                silent: down,
+                starting: &starting,
+                sick: &sick,
+            };
+            Forecast::new(quorum.rules(image), &defaults, &nodes, states, list_limit)
         };
-        let forecast = without(&silent, limit);
-        let (voters, mut wait_for) = match self.removes {
-            true => (
-                text::still_voters(evidence.quorum(), &nodes),
-                BTreeSet::new(),
-            ),
-            false => text::voters(evidence.quorum(), &nodes, self.allows_unavoidable),
-        };
-        wait_for.extend(&forecast.wait_for);
-        let left = text::replicas_left(&forecast, &nodes).filter(|_| self.removes);
-        let of_partitions = text::partitions(evidence, &forecast, self);
-        let claimed = text::claimed_id(evidence, &nodes).into_iter();
-        let mut objections = Vec::from_iter(claimed.chain(left).chain(voters).chain(of_partitions));
-        let hidden = limits::objection(evidence, &nodes, self.min_isr.is_some());
-        let hidden = hidden.filter(|_| objections.is_empty());
-        let is_limited = hidden.is_some();
+        let forecast = forecast_without(&silent, list_limit);
+
+        let (mut objections, mut wait_for) = self.reasons_for_no(evidence, &nodes, &forecast);
+
+        // A no stands even if facts are missing. Only a yes needs all of them, so the reasons for
+        // "unknown" count only if there is no reason for a no.
+        let mut lacks_metadata = false;
         if objections.is_empty() {
-            objections.extend(hidden.or_else(|| text::assumed_min_isr(&forecast)));
-            for (ids, words) in doubted(evidence, unseen, &nodes) {
-                let worst = without(&(&silent | &ids), 0);
-                objections.extend(text::doubted(&worst, &ids, words));
-                wait_for.extend(worst.wait_for.intersection(&ids));
+            let has_min_isr = self.min_isr.is_some();
+            let incomplete = limits::incomplete_metadata_objection(evidence, &nodes, has_min_isr);
+            lacks_metadata = incomplete.is_some();
+            objections.extend(incomplete.or_else(|| text::unknown_min_isr_objection(&forecast)));
+
+            // A doubt about a broker matters only if the stop would do harm without that broker.
+            for (ids, wording) in doubted_brokers(evidence, unseen, &nodes) {
+                let worst_case = forecast_without(&(&silent | &ids), 0);
+                objections.extend(text::doubted_brokers_objection(&worst_case, &ids, wording));
+                wait_for.extend(worst_case.wait_for.intersection(&ids));
             }
         }
+
         let is_stuck = |id: &i32| evidence.facts.is_stuck(image, *id, false);
+        let has_metadata_log = evidence.facts.source.broker_view().is_none();
         let mut answer = Answer {
-            reply: objections.first().map_or(Reply::Yes, |it| it.reply),
-            is_final: objections.iter().any(|it| it.is_final),
-            is_stuck: is_limited || (!wait_for.is_empty() && wait_for.iter().all(is_stuck)),
-            lines: Vec::from_iter(objections.into_iter().flat_map(|it| it.lines)),
-            offset: Some(evidence.offset).filter(|_| evidence.facts.source.broker_view().is_none()),
+            reply: objections.first().map_or(Reply::Yes, |first| first.reply),
+            is_final: objections.iter().any(|objection| objection.is_final),
+            is_stuck: lacks_metadata || (!wait_for.is_empty() && wait_for.iter().all(is_stuck)),
+            lines: Vec::from_iter(objections.into_iter().flat_map(|objection| objection.lines)),
+            offset: has_metadata_log.then_some(evidence.offset),
             nodes,
             silent,
             wait_for,
             forecast,
         };
         if answer.reply == Reply::Yes {
-            answer.lines = self.yes(evidence, &answer, &starting);
+            answer.lines = self.lines_for_yes(evidence, &answer, &starting);
         }
-        answer.add_doubt(evidence);
+
+        answer.downgrade_if_in_doubt(evidence);
         answer
     }
 
-    fn yes(
+    /// The objections that make the answer a no, in the order in which they are printed. Also
+    /// returns the voters and brokers that must return or catch up first.
+    fn reasons_for_no(
+        &self,
+        evidence: Evidence<'_>,
+        nodes: &BTreeSet<i32>,
+        forecast: &Forecast,
+    ) -> (Vec<Objection>, BTreeSet<i32>) {
+        let quorum = evidence.quorum();
+        let mut objections = Vec::from_iter(text::second_process_objection(evidence, nodes));
+        let mut wait_for = BTreeSet::new();
+
+        if self.removes {
+            // A node that leaves permanently may be no voter at all, so no majority is counted.
+            objections.extend(text::remaining_replicas_objection(forecast, nodes));
+            objections.extend(text::remaining_voters_objection(quorum, nodes));
+        } else {
+            let (objection, unready_voters) =
+                text::quorum_objection(quorum, nodes, self.allows_unavoidable);
+            objections.extend(objection);
+            wait_for = unready_voters;
+        }
+
+        objections.extend(text::partitions_objection(evidence, forecast, self));
+        wait_for.extend(&forecast.wait_for);
+        (objections, wait_for)
+    }
+
+    /// The text of a yes: what the stop does, then the warnings.
+    fn lines_for_yes(
         &self,
         evidence: Evidence<'_>,
         answer: &Answer,
         starting: &BTreeSet<i32>,
     ) -> Vec<String> {
-        let mut lines = text::yes(evidence, &answer.nodes, &answer.forecast, self);
-        lines.extend(text::starting(&(starting & &answer.nodes)));
+        let mut lines = text::approval(evidence, &answer.nodes, &answer.forecast, self);
+        lines.extend(text::still_starting_warning(&(starting & &answer.nodes)));
         lines.extend(text::warnings(evidence, &answer.nodes));
-        lines.extend(limits::warning(evidence));
+        lines.extend(limits::broker_access_warning(evidence));
         lines
     }
 
-    fn ids(&self, evidence: Evidence<'_>) -> Result<BTreeSet<i32>, Failure> {
+    /// The ids of the nodes in the question, or an error if a node or the rack does not exist.
+    fn node_ids(&self, evidence: Evidence<'_>) -> Result<BTreeSet<i32>, Failure> {
         let image = evidence.image;
         let not_found = |message: &str| Err(FailureKind::NotFound.with(message));
 
@@ -213,77 +273,102 @@ impl Question<'_> {
     }
 }
 
-/// The other active brokers that are sick, have stopped fetching or wait to stop, and those
-/// without evidence.
+/// Finds the active brokers outside `nodes` on which a stop cannot rely. Returns two sets:
+///
+/// * The *silent* brokers count as down. They are sick, have stopped fetching metadata, or wait for
+///   the shutdown guard to let them stop.
+/// * The *unseen* brokers probably run, but no recent fetch or heartbeat proves it.
 pub fn absent(
     image: &Image,
     quorum: &QuorumView,
     nodes: &BTreeSet<i32>,
 ) -> (BTreeSet<i32>, BTreeSet<i32>) {
-    let (mut silent, mut unseen) = (BTreeSet::new(), BTreeSet::new());
-    let (brokers, sick) = (image.brokers().values(), quorum.sick(image));
-    let others = brokers.filter(|it| it.is_active() && !nodes.contains(&it.id.0));
-    // Without a leader's report, the answer is unknown anyway.
-    for id in others.map(|it| it.id).filter(|_| quorum.leader.is_some()) {
-        let is_silent = match quorum.has_voter(id) {
-            true => Some(!quorum.is_ready(id)),
-            false => quorum
-                .fetch_ages_ms
-                .get(&id)
-                .map(|ms| *ms > STOP_EVIDENCE_MS),
+    let mut silent = BTreeSet::new();
+    let mut unseen = BTreeSet::new();
+
+    // Without a report from the quorum's leader, the answer is unknown anyway.
+    if quorum.leader.is_none() {
+        return (silent, unseen);
+    }
+
+    let sick = quorum.sick(image);
+    let brokers = image.brokers().values();
+    let others = brokers.filter(|broker| broker.is_active() && !nodes.contains(&broker.id.0));
+    for id in others.map(|broker| broker.id) {
+        // This is `None` if the leader reports no fetch of the broker.
+        let has_stopped_fetching = if quorum.has_voter(id) {
+            Some(!quorum.is_ready(id))
+        } else {
+            let fetch_age_ms = quorum.fetch_ages_ms.get(&id);
+            fetch_age_ms.map(|age_ms| *age_ms > STOP_EVIDENCE_MS)
         };
-        let is_doubted = quorum.unproven.contains(&id) || quorum.has_note(id, NoteKind::Absent);
-        if is_silent == Some(true) || quorum.has_note(id, NoteKind::Delayed) || sick.contains(&id.0)
-        {
+        let waits_to_stop = quorum.has_note(id, NoteKind::Delayed);
+        let is_unproven = quorum.unproven.contains(&id) || quorum.has_note(id, NoteKind::Absent);
+
+        if has_stopped_fetching == Some(true) || waits_to_stop || sick.contains(&id.0) {
             silent.insert(id.0);
-        } else if is_silent.is_none() || is_doubted {
+        } else if has_stopped_fetching.is_none() || is_unproven {
             unseen.insert(id.0);
         }
     }
     (silent, unseen)
 }
 
-/// The other brokers on which a stop cannot count for now, each group with its words.
-fn doubted(
+/// The groups of other brokers that may have failed: the `unseen` ones, and the followers that are
+/// in the ISR but have stopped replicating. Each group comes with the wording for its objection.
+fn doubted_brokers(
     evidence: Evidence<'_>,
     unseen: BTreeSet<i32>,
     nodes: &BTreeSet<i32>,
-) -> impl Iterator<Item = (BTreeSet<i32>, [&'static str; 2])> + use<> {
+) -> impl Iterator<Item = (BTreeSet<i32>, DoubtWording)> + use<> {
     let suspects = evidence.facts.sampling.value();
-    let stalled = suspects.map(|own| &own.brokers - nodes).unwrap_or_default();
-    let groups = [(unseen, text::UNSEEN), (stalled, text::STALLED)];
+    let stalled = suspects
+        .map(|suspects| &suspects.brokers - nodes)
+        .unwrap_or_default();
+    let groups = [
+        (unseen, text::UNSEEN_WORDING),
+        (stalled, text::STALLED_WORDING),
+    ];
     groups.into_iter().filter(|(ids, _)| !ids.is_empty())
 }
 
-/// The fenced brokers that fetch, and have not shut down.
-fn starting(evidence: Evidence<'_>) -> BTreeSet<i32> {
-    let (quorum, brokers) = (evidence.quorum(), evidence.image.brokers().values());
-    let fenced = brokers.filter(|it| BrokerPhase::of(Some(it)) == BrokerPhase::Fenced);
-    let fetches = |id: &NodeId| {
-        let age = quorum.fetch_ages_ms.get(id);
-        age.is_some_and(|ms| *ms <= STOP_EVIDENCE_MS) || quorum.is_ready(*id)
+/// The brokers that are starting: they are still fenced, but already fetch metadata.
+fn starting_brokers(evidence: Evidence<'_>) -> BTreeSet<i32> {
+    let quorum = evidence.quorum();
+    let is_fetching = |id: NodeId| {
+        let fetch_age_ms = quorum.fetch_ages_ms.get(&id);
+        fetch_age_ms.is_some_and(|age_ms| *age_ms <= STOP_EVIDENCE_MS) || quorum.is_ready(id)
     };
-    fenced
-        .map(|it| it.id)
-        .filter(|id| fetches(id) && !quorum.has_note(*id, NoteKind::Sick))
-        .map(|it| it.0)
+
+    // A sick broker can be fenced and fetch too, because the controller keeps it fenced.
+    let brokers = evidence.image.brokers().values();
+    brokers
+        .filter(|broker| BrokerPhase::of(Some(broker)) == BrokerPhase::Fenced)
+        .map(|broker| broker.id)
+        .filter(|id| is_fetching(*id) && !quorum.has_note(*id, NoteKind::Sick))
+        .map(|id| id.0)
         .collect()
 }
 
 impl Answer {
-    /// No answer stands on a state that may be outdated.
-    fn add_doubt(&mut self, evidence: Evidence<'_>) {
-        let is_stalled = self.reply == Reply::Yes && evidence.quorum().lacks_majority();
-        let stalled =
+    /// Changes the reply to "unknown" if the metadata may be outdated, or if it is a yes while the
+    /// quorum cannot commit. The original text remains, as the last known state.
+    fn downgrade_if_in_doubt(&mut self, evidence: Evidence<'_>) {
+        const NO_MAJORITY: &str =
             "No majority of the voters is in sync, so no partition could get a new leader.";
-        if let Some(doubt) = evidence.doubt.or_else(|| is_stalled.then_some(stalled)) {
+
+        let is_yes_without_majority =
+            self.reply == Reply::Yes && evidence.quorum().lacks_majority();
+        let quorum_doubt = is_yes_without_majority.then_some(NO_MAJORITY);
+        if let Some(doubt) = evidence.doubt.or(quorum_doubt) {
             self.lines[0].insert_str(0, "In the last known state: ");
             self.lines.insert(0, doubt.to_owned());
-            (self.reply, self.is_final) = (Reply::Unknown, false);
+            self.reply = Reply::Unknown;
+            self.is_final = false;
         }
     }
 
-    /// The answer without metadata.
+    /// The answer "unknown" without a forecast, for when there is no usable metadata.
     pub fn unknown(lines: Vec<String>) -> Self {
         Self {
             reply: Reply::Unknown,
@@ -298,6 +383,7 @@ impl Answer {
         }
     }
 
+    /// Whether one of the nodes that are to stop is a voter.
     pub fn stops_voter(&self, quorum: &QuorumView) -> bool {
         quorum.voter_ids().any(|id| self.nodes.contains(&id.0))
     }
@@ -307,33 +393,39 @@ impl Answer {
         !self.forecast.wait_for.is_empty()
     }
 
+    /// The answer as the JSON of the command and of the HTTP API.
     pub fn json(&self) -> Json<'_> {
         let forecast = &self.forecast;
-        let keys = OUTCOMES.map(|it| it.1).into_iter().chain(["unavoidable"]);
+        let keys = OUTCOMES
+            .map(|(_, key)| key)
+            .into_iter()
+            .chain(["unavoidable"]);
         let lists = keys.zip(forecast.outcomes.iter().chain([&forecast.unavoidable]));
-        let changes = forecast.changed.names().zip(&forecast.after);
-        let changes = changes.map(|(name, at)| {
-            let after = &forecast.states[*at as usize];
-            let leader = Some(after.leader).filter(|it| *it >= 0);
+        let changes = forecast.changed.names().zip(&forecast.state_indexes);
+        let changes = changes.map(|(name, state_index)| {
+            let after = &forecast.states_after[*state_index as usize];
+            let leader = (after.leader >= 0).then_some(after.leader);
             json!({"partition": name.to_string(), "leader": leader, "isr": after.isr})
         });
-        let short = json!({
-            "answer": self.reply.title().to_lowercase(),
-            "text": null,
-            "final": self.is_final,
-            "offset": self.offset.map(|it| it.0),
-            "nodes": self.nodes,
-            "silent": self.silent,
-            "waitFor": self.wait_for,
-            "outcomes": null,
-            "counts": Value::from_iter(lists.clone().map(|(key, it)| (key, it.count))),
-            "changes": null,
-        });
-        let text = Json::array(self.lines.iter().map(|it| Json::Text(it)));
-        let outcomes = Json::object(lists.map(|(key, it)| (key, names(it))));
+
+        // The values that can be long are streamed. A null stands in for each of them here.
+        let short_values = json!({
+                "answer": self.reply.title().to_lowercase(),
+                "text": null,
+                "final": self.is_final,
+        "offset": self.offset.map(|offset| offset.0),
+                "nodes": self.nodes,
+                "silent": self.silent,
+                "waitFor": self.wait_for,
+                "outcomes": null,
+        "counts": Value::from_iter(lists.clone().map(|(key, listed)| (key, listed.count))),
+                "changes": null,
+            });
+        let text = Json::array(self.lines.iter().map(|line| Json::Text(line)));
+        let outcomes = Json::object(lists.map(|(key, listed)| (key, names(listed))));
         let changes = Json::array(changes);
         Json::with(
-            short,
+            short_values,
             [("text", text), ("outcomes", outcomes), ("changes", changes)],
         )
     }

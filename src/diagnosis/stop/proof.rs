@@ -1,5 +1,8 @@
-//! Evidence from after the question. A node that has just died looks alive: the leader even stamps
-//! its waiting fetch again. But it cannot fetch from the end of a record that was written later.
+//! The proof that a node was alive after the question of `can-stop` was asked.
+//!
+//! A node that has just died still looks alive to the quorum's leader, which even updates its fetch
+//! time when its waiting fetch ends. But a dead node cannot fetch from the end of a record that was
+//! written after its death.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -9,71 +12,89 @@ use kraftd_core::types::{NodeId, NoteKind};
 
 use crate::facts::quorum::QuorumView;
 
-/// A running replica fetches every 500 ms. A restarted JVM needs about this long for its first
-/// fetch.
-const WAIT_MS: u64 = 1_800;
-/// Without a new record, a fetch counts if it is later than any waiting fetch can end.
-const IDLE_MS: u64 = 1_200;
+/// How long to wait for the proof. A running replica fetches every 500 ms, but a restarted JVM
+/// needs about this long for its first fetch.
+const PROOF_TIMEOUT_MS: u64 = 1_800;
+/// If the log does not grow, a fetch is a proof only if it is this much later than the first
+/// report. By then, every fetch that was already waiting at the leader has ended.
+const WAITING_FETCH_MAX_MS: u64 = 1_200;
 
-/// Compares the leader's reports after a question with the first of them. The metadata of the
-/// answer must be newer than the proof: a broker that fetches again may have registered again.
+/// Finds out which nodes are alive, by comparing each report of the quorum's leader with the first
+/// one after the question.
+///
+/// The caller must read the metadata for its answer after this proof, because a broker that fetches
+/// again may have restarted and registered again.
 #[derive(Clone, Debug, Default)]
 pub struct Proof {
-    /// The nodes that looked alive in the first report.
+    /// The nodes that looked alive in the first report. Only their proof is worth waiting for.
     awaited: BTreeSet<NodeId>,
-    first: Option<Mark>,
+    baseline: Option<Baseline>,
 }
 
+/// The first report of the current leader, with which its later reports are compared.
 #[derive(Clone, Copy, Debug)]
-struct Mark {
+struct Baseline {
     leader: NodeId,
+    /// The highest log end offset of any replica in the report.
     log_end: i64,
+    /// The latest time at which the leader can have made the report, counted from the question.
     at_ms: u64,
 }
 
 impl Proof {
-    /// Sets [`QuorumView::unproven`] of a report that the leader made within `times`, in
-    /// milliseconds after the question. Returns whether further reports are useless.
+    /// Sets [`QuorumView::unproven`] in `report` to the nodes without a proof. The leader made the
+    /// report at some time within `times`, in milliseconds after the question. Returns whether the
+    /// caller can stop asking for reports.
     pub fn judge(&mut self, report: &mut QuorumView, times: RangeInclusive<u64>) -> bool {
-        let all = report.voter_ids().chain(report.log_ends.keys().copied());
-        let all = BTreeSet::from_iter(all);
-        let own = report
-            .leader
-            .and_then(|id| Some((id, report.last_fetch(id)?.0)));
-        let Some((leader, log_end)) = own else {
-            report.unproven = all;
+        let nodes = report.voter_ids().chain(report.log_ends.keys().copied());
+        let nodes = BTreeSet::from_iter(nodes);
+        let log_end_of = |id: NodeId| report.last_fetch(id).map(|(log_end, _)| log_end);
+        let leader_and_end = report.leader.and_then(|id| Some((id, log_end_of(id)?)));
+        let Some((leader, leader_end)) = leader_and_end else {
+            report.unproven = nodes;
             return true;
         };
-        // A leader reports the end of its synced records, which a replica may have passed.
-        let ends = all.iter().filter_map(|id| Some(report.last_fetch(*id)?.0));
-        let mark = Mark {
+
+        // For itself, a leader reports only the records that it has fsynced, so a replica can be
+        // ahead of it. A new leader starts a new comparison.
+        let highest_end = nodes.iter().filter_map(|id| log_end_of(*id)).max();
+        let current = Baseline {
             leader,
-            log_end: ends.max().unwrap_or(log_end),
+            log_end: highest_end.unwrap_or(leader_end),
             at_ms: *times.end(),
         };
-        let first = *self
-            .first
-            .insert(self.first.filter(|it| it.leader == leader).unwrap_or(mark));
-        if first.at_ms == mark.at_ms {
-            let is_fresh = |id: &&NodeId| {
-                report
-                    .last_fetch(**id)
-                    .is_some_and(|it| it.1 <= STOP_EVIDENCE_MS)
+        let previous = self.baseline.filter(|baseline| baseline.leader == leader);
+        let baseline = previous.unwrap_or(current);
+        self.baseline = Some(baseline);
+
+        let is_first_report = baseline.at_ms == current.at_ms;
+        if is_first_report {
+            let looks_alive = |id: &&NodeId| {
+                let last_fetch = report.last_fetch(**id);
+                last_fetch.is_some_and(|(_, age_ms)| age_ms <= STOP_EVIDENCE_MS)
             };
-            self.awaited = all.iter().filter(is_fresh).copied().collect();
+            self.awaited = nodes.iter().filter(looks_alive).copied().collect();
         }
-        let waited_ms = times.start().saturating_sub(first.at_ms);
+
+        // A node is proven alive if it has fetched a record that is newer than the baseline. If
+        // there is no such record, the time of its last fetch must do.
+        let waited_ms = times.start().saturating_sub(baseline.at_ms);
+        let has_log_grown = leader_end > baseline.log_end;
         let is_proven = |id: &NodeId| {
-            report
-                .last_fetch(*id)
-                .is_some_and(|(end, age_ms)| match log_end > first.log_end {
-                    true => end > first.log_end,
-                    false => waited_ms > age_ms.saturating_add(IDLE_MS),
-                })
+            let Some((log_end, fetch_age_ms)) = report.last_fetch(*id) else {
+                return false;
+            };
+            if has_log_grown {
+                log_end > baseline.log_end
+            } else {
+                waited_ms > fetch_age_ms.saturating_add(WAITING_FETCH_MAX_MS)
+            }
         };
-        let is_open = |id: &NodeId| !is_proven(id) || report.has_note(*id, NoteKind::Absent);
-        let has_ended = waited_ms > WAIT_MS || !self.awaited.iter().any(is_open);
-        let unproven = all.iter().filter(|id| !is_proven(id));
+
+        // Waiting also helps a broker that fetches, but whose heartbeat is still missing.
+        let is_pending = |id: &NodeId| !is_proven(id) || report.has_note(*id, NoteKind::Absent);
+        let has_ended = waited_ms > PROOF_TIMEOUT_MS || !self.awaited.iter().any(is_pending);
+        let unproven = nodes.iter().filter(|id| !is_proven(id));
         report.unproven = unproven.copied().collect();
         has_ended
     }

@@ -6,6 +6,7 @@ use kraftd_core::types::Offset;
 use crate::facts::cluster::ClusterFacts;
 use crate::facts::quorum::QuorumView;
 
+/// Whether the nodes can stop. `Unknown` means that the facts do not suffice to say.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reply {
     Yes,
@@ -19,33 +20,36 @@ impl Reply {
     }
 }
 
-/// The nodes of a question.
+/// How a question names the nodes that are to stop.
 #[derive(Clone, Copy, Debug)]
 pub enum Nodes<'a> {
     Ids(&'a [i32]),
-    /// All its brokers.
+    /// All brokers in the rack with this name.
     Rack(&'a str),
 }
 
+/// The arguments of `can-stop`.
 #[derive(Clone, Copy, Debug)]
 pub struct Question<'a> {
     pub nodes: Nodes<'a>,
-    /// The nodes will not return.
+    /// Whether the nodes leave the cluster permanently, instead of restarting.
     pub removes: bool,
-    /// Accepts outages that also happen while all replicas are in sync.
+    /// Whether to accept outages that would also happen with all replicas in sync.
     pub allows_unavoidable: bool,
-    /// `min.insync.replicas` of the brokers' files.
+    /// The `min.insync.replicas` of the brokers' static config, if the user has stated it.
     pub min_isr: Option<usize>,
+    /// Whether the answer lists all affected partitions, instead of a few examples.
     pub lists_all: bool,
 }
 
-/// What is known of the cluster.
+/// The metadata and the other facts of the cluster from which `can-stop` answers.
 #[derive(Clone, Copy)]
 pub struct Evidence<'a> {
     pub image: &'a Image,
+    /// The offset in the metadata log at which `image` was taken.
     pub offset: Offset,
     pub facts: &'a ClusterFacts,
-    /// Why this may not be the present state, as a sentence.
+    /// A sentence that says why the evidence may be outdated. It makes every answer "unknown".
     pub doubt: Option<&'a str>,
 }
 

@@ -1,4 +1,4 @@
-//! The objections to a stop, and the sentences of a yes.
+//! The rules that object to a stop, each with its text, and the text of a yes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,7 @@ use kraftd_common::reason::Reason;
 use kraftd_core::controller::partitions::stop::Outcome;
 use kraftd_core::image::BrokerPhase;
 use kraftd_core::types::format::{EXAMPLES_MAX, count, examples, form, list, number, push_list};
-use kraftd_core::types::{Illness, NodeId, NoteKind, Timestamp, majority};
+use kraftd_core::types::{Diagnosis, Illness, NodeId, NoteKind, Timestamp, majority};
 
 use super::forecast::{Forecast, OUTCOMES};
 use super::question::{Evidence, Question, Reply};
@@ -24,34 +24,40 @@ use crate::facts::subject::{Subject, brokers_have};
 use crate::facts::survey::Scope;
 use crate::facts::timeline::Timeline;
 
-const ALLOW: &str = "To accept that, pass --allow-unavoidable.";
+const ALLOW_HINT: &str = "To accept that, pass --allow-unavoidable.";
 
-/// Why the stop is not allowed.
+/// One reason why the answer is no or unknown.
 pub(super) struct Objection {
     pub(super) reply: Reply,
+    /// Whether waiting cannot remove the objection.
     pub(super) is_final: bool,
+    /// The reason, followed by the advice.
     pub(super) lines: Vec<String>,
 }
 
-const fn no(is_final: bool, lines: Vec<String>) -> Objection {
-    Objection {
-        reply: Reply::No,
-        is_final,
-        lines,
+impl Objection {
+    /// A no that can turn into a yes while the caller waits.
+    const fn not_yet(lines: Vec<String>) -> Self {
+        Self {
+            reply: Reply::No,
+            is_final: false,
+            lines,
+        }
     }
 }
 
-/// `broker 1` or `brokers 1, 2`.
-fn named(noun: &str, ids: &BTreeSet<i32>) -> String {
+/// Formats the ids after the singular or plural of the noun: `broker 1` or `brokers 1, 2`.
+fn noun_with_ids(noun: &str, ids: &BTreeSet<i32>) -> String {
     let names = examples(&Vec::from_iter(ids), ids.len());
     format!("{noun}{} {names}", form(ids.len(), "", "s"))
 }
 
-fn effect(listed: &Listed, what: &str, lists_all: bool) -> Option<String> {
-    let mut line = format!("{} {what}: ", count(listed.count, "partition"));
+/// A sentence such as "2 partitions would go offline: a-0, a-1.", or `None` for an empty list.
+fn outcome_line(listed: &Listed, predicate: &str, lists_all: bool) -> Option<String> {
+    let mut line = format!("{} {predicate}: ", count(listed.count, "partition"));
     if lists_all {
-        // Growing in steps would take twice the memory.
-        line.reserve(listed.names().map(|it| it.topic.len() + 14).sum());
+        // The line can be very long, and growing it in steps would take twice the memory.
+        line.reserve(listed.names().map(|name| name.topic.len() + 14).sum());
         push_list(&mut line, listed.names());
     } else {
         line += &listed.examples();
@@ -59,56 +65,75 @@ fn effect(listed: &Listed, what: &str, lists_all: bool) -> Option<String> {
     (listed.count > 0).then(|| line + ".")
 }
 
-fn effects(forecast: &Forecast, lists_all: bool) -> impl Iterator<Item = Option<String>> {
-    let all = forecast.outcomes.iter().zip(OUTCOMES);
-    all.map(move |(listed, (it, _))| effect(listed, it.words(), lists_all))
+/// One item for each of the [`OUTCOMES`]: its sentence, or `None` if no partition has it.
+fn outcome_lines(forecast: &Forecast, lists_all: bool) -> impl Iterator<Item = Option<String>> {
+    let outcomes = forecast.outcomes.iter().zip(OUTCOMES);
+    outcomes.map(move |(listed, (outcome, _))| outcome_line(listed, outcome.words(), lists_all))
 }
 
-pub(super) fn partitions(
+/// Answers no if the stop harms a partition, unless the harm is an unavoidable outage and the user
+/// has accepted those.
+pub(super) fn partitions_objection(
     evidence: Evidence<'_>,
     forecast: &Forecast,
     question: &Question<'_>,
 ) -> Option<Objection> {
-    let is_refused = forecast.unavoidable.count > 0 && !question.allows_unavoidable;
-    let is_final = is_refused || forecast.always_risks_data;
-    if forecast.avoidable == 0 && !is_final {
+    let has_unaccepted_outage = forecast.unavoidable.count > 0 && !question.allows_unavoidable;
+    let is_final = has_unaccepted_outage || forecast.always_risks_data;
+    if forecast.avoidable_count == 0 && !is_final {
         return None;
     }
-    let harms = effects(forecast, question.lists_all).take(Outcome::NoReserve as usize);
+
+    // All outcomes before `NoReserve` are harmful.
+    let harms = outcome_lines(forecast, question.lists_all).take(Outcome::NoReserve as usize);
     let mut lines = Vec::from_iter(harms.flatten());
-    let first = forecast.wait_for.iter().take(EXAMPLES_MAX);
-    lines.extend(first.map(|id| wait_for(evidence, *id)));
+
+    // Several followers of one sick leader get the same advice, which is printed once.
+    let awaited = forecast.wait_for.iter().take(EXAMPLES_MAX);
+    lines.extend(awaited.map(|id| advice_for_awaited_broker(evidence, *id)));
     lines.dedup();
-    if forecast.avoidable > 0 && forecast.wait_for.is_empty() {
+    if forecast.avoidable_count > 0 && forecast.wait_for.is_empty() {
         lines.push("Wait until the reassignments have ended.".to_owned());
     }
+
+    // Waiting removes neither the risk of an unclean election nor an unavoidable outage.
     if forecast.always_risks_data {
         let advice = "Stop fewer brokers at once, or disable unclean elections first.";
         lines.push(advice.to_owned());
     }
-    if is_refused {
+    if has_unaccepted_outage {
         let topics = forecast.unavoidable.topics();
+        let label = if topics.len() > EXAMPLES_MAX || forecast.unavoidable.is_cut() {
+            "topics such as"
+        } else {
+            form(topics.len(), "topic", "topics")
+        };
         lines.push(format!(
-            "Waiting cannot help {} with too few other replicas ({} {}). {ALLOW}",
+            "Waiting cannot help {} with too few other replicas ({} {}). {ALLOW_HINT}",
             count(forecast.unavoidable.count, "partition"),
-            match topics.len() > EXAMPLES_MAX || forecast.unavoidable.is_cut() {
-                true => "topics such as",
-                false => form(topics.len(), "topic", "topics"),
-            },
+            label,
             list(topics.take(EXAMPLES_MAX)),
         ));
     }
-    Some(no(is_final, lines))
+    Some(Objection {
+        reply: Reply::No,
+        is_final,
+        lines,
+    })
 }
 
-fn wait_for(evidence: Evidence<'_>, id: i32) -> String {
+/// Says why the stop has to wait for the broker `id`, and what the operator can do about it.
+fn advice_for_awaited_broker(evidence: Evidence<'_>, id: i32) -> String {
+    // A follower cannot catch up while its leader is unreachable. Then the leader needs the repair.
     let mut diagnoses = evidence.quorum().diagnoses().into_values();
-    let leader =
-        diagnoses.find(|it| it.illness == Illness::Unreachable && it.peers.contains(&NodeId(id)));
-    let cause = leader.map_or(id, |it| it.broker.0);
+    let unreachable_leader = diagnoses.find(|diagnosis| {
+        diagnosis.illness == Illness::Unreachable && diagnosis.peers.contains(&NodeId(id))
+    });
+    let cause = unreachable_leader.map_or(id, |diagnosis| diagnosis.broker.0);
     if evidence.quorum().sick(evidence.image).contains(&cause) {
         return format!("Repair broker {cause}, which is considered sick; see `kraftd status`.");
     }
+
     match BrokerPhase::of(evidence.image.broker(NodeId(id))) {
         BrokerPhase::Unregistered => {
             return format!(
@@ -126,157 +151,212 @@ fn wait_for(evidence: Evidence<'_>, id: i32) -> String {
         }
         _ => return format!("Wait for broker {id}, which is stopped or still starting."),
     }
-    let own = || {
-        evidence
-            .image
-            .partitions_with_replica(NodeId(id))
-            .map(|found| found.state)
+
+    // The broker is active, so its replicas are offline, lag behind, or only look in sync.
+    let partitions = || {
+        let partitions = evidence.image.partitions_with_replica(NodeId(id));
+        partitions.map(|partition| partition.state)
     };
-    if own().any(|it| !evidence.image.has_online_replica(it, id)) {
+    if partitions().any(|partition| !evidence.image.has_online_replica(partition, id)) {
         return format!("Repair the offline log directory of broker {id}; see `kraftd status`.");
     }
-    let (in_sync, all) = own().fold((0, 0), |(in_sync, all), it| {
-        (in_sync + usize::from(it.isr().contains(&id)), all + 1)
-    });
+
+    let mut in_sync = 0;
+    let mut total = 0;
+    for partition in partitions() {
+        in_sync += usize::from(partition.isr().contains(&id));
+        total += 1;
+    }
+    if in_sync == total {
+        return format!(
+            "Check broker {id}: it has stopped fetching metadata, and is treated as down."
+        );
+    }
+
     let state = format!(
         "broker {id}, which is in sync on {} of {}.",
         number(in_sync),
-        count(all, "partition")
+        count(total, "partition")
     );
-    match [false, true]
+    // The progress of lagging replicas comes before that of replicas that a reassignment adds.
+    let catch_up = [false, true]
         .into_iter()
-        .find_map(|is_move| evidence.facts.progress(evidence.image, id, is_move))
-    {
-        _ if in_sync == all => {
-            format!("Check broker {id}: it has stopped fetching metadata, and is treated as down.")
-        }
-        Some(known) if known.is_stuck => format!(
+        .find_map(|is_reassignment| evidence.facts.progress(evidence.image, id, is_reassignment));
+    match catch_up {
+        Some(catch_up) if catch_up.is_stuck => format!(
             "Check {state} {} See `kraftd status`.",
-            progress::sentence(known)
+            progress::sentence(catch_up)
         ),
-        Some(known) => format!("Wait for {state} {}", progress::sentence(known)),
+        Some(catch_up) => format!("Wait for {state} {}", progress::sentence(catch_up)),
         None => format!("Wait for {state}"),
     }
 }
 
-pub(super) fn claimed_id(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Option<Objection> {
+/// Answers no if a second process tries to register the id of one of the `nodes`: it would get the
+/// id after the stop. That is no objection if the second process may be the one with the data.
+pub(super) fn second_process_objection(
+    evidence: Evidence<'_>,
+    nodes: &BTreeSet<i32>,
+) -> Option<Objection> {
     let notes = evidence.quorum().notes.iter();
-    let noted = notes
-        .filter(|noted| noted.kind() == NoteKind::SecondProcess && nodes.contains(&noted.broker.0))
-        .find(|noted| !second_process::may_have_the_data(evidence.quorum(), noted))?;
-    let finding = second_process::finding(evidence.image, noted);
-    Some(no(false, vec![finding.text, finding.advice]))
+    let note = notes
+        .filter(|note| note.kind() == NoteKind::SecondProcess && nodes.contains(&note.broker.0))
+        .find(|note| !second_process::may_have_the_data(evidence.quorum(), note))?;
+    let finding = second_process::finding(evidence.image, note);
+    Some(Objection::not_yet(vec![finding.text, finding.advice]))
 }
 
-pub(super) fn replicas_left(forecast: &Forecast, nodes: &BTreeSet<i32>) -> Option<Objection> {
+/// Answers no if nodes that are to leave permanently still have replicas.
+pub(super) fn remaining_replicas_objection(
+    forecast: &Forecast,
+    nodes: &BTreeSet<i32>,
+) -> Option<Objection> {
+    if forecast.replica_count == 0 {
+        return None;
+    }
+
     let ids = Vec::from_iter(nodes.iter().copied());
     let lines = vec![
         format!(
             "{} {}.",
             brokers_have(&ids),
-            count(forecast.replicas, "replica")
+            count(forecast.replica_count, "replica")
         ),
         format!(
             "`kraftd plan --drain {}` plans their reassignment.",
             list(ids).replace(' ', "")
         ),
     ];
-    (forecast.replicas > 0).then(|| no(false, lines))
+    Some(Objection::not_yet(lines))
 }
 
 fn voters_among(quorum: &QuorumView, nodes: &BTreeSet<i32>) -> BTreeSet<i32> {
-    nodes & &quorum.voter_ids().map(|it| it.0).collect()
+    nodes & &quorum.voter_ids().map(|id| id.0).collect()
 }
 
-pub(super) fn still_voters(quorum: &QuorumView, nodes: &BTreeSet<i32>) -> Option<Objection> {
-    let own = voters_among(quorum, nodes);
+/// Answers no if a node that is to leave permanently is still a voter.
+pub(super) fn remaining_voters_objection(
+    quorum: &QuorumView,
+    nodes: &BTreeSet<i32>,
+) -> Option<Objection> {
+    let leaving_voters = voters_among(quorum, nodes);
+    if leaving_voters.is_empty() {
+        return None;
+    }
+
     let lines = vec![
-        format!("The quorum still has {}.", named("voter", &own)),
+        format!(
+            "The quorum still has {}.",
+            noun_with_ids("voter", &leaving_voters)
+        ),
         "Run `kafka-metadata-quorum.sh remove-controller` first; a static quorum must become \
          dynamic before that."
             .to_owned(),
     ];
-    (!own.is_empty()).then(|| no(false, lines))
+    Some(Objection::not_yet(lines))
 }
 
-/// Also returns the voters to wait for.
-pub(super) fn voters(
+/// Answers no if the stop of a voter leaves no majority of voters that run and have caught up. With
+/// an objection, it also returns the voters to wait for.
+pub(super) fn quorum_objection(
     quorum: &QuorumView,
     nodes: &BTreeSet<i32>,
     allows_unavoidable: bool,
 ) -> (Option<Objection>, BTreeSet<i32>) {
-    let others = quorum.voter_ids().filter(|it| !nodes.contains(&it.0));
-    let missing = others.clone().filter(|it| !quorum.is_ready(*it));
-    let missing = BTreeSet::from_iter(missing.map(|it| it.0));
-    let (all, others) = (quorum.voters.len(), others.count());
-    let (needed, ready) = (majority(all), others - missing.len());
-    let is_unavoidable = others < needed;
-    let is_accepted = is_unavoidable && allows_unavoidable && missing.is_empty();
-    if others == all || ready >= needed || is_accepted {
+    let staying = quorum.voter_ids().filter(|id| !nodes.contains(&id.0));
+    let unready = staying.clone().filter(|id| !quorum.is_ready(*id));
+    let unready = BTreeSet::from_iter(unready.map(|id| id.0));
+    let voter_count = quorum.voters.len();
+    let staying_count = staying.count();
+    let needed = majority(voter_count);
+    let ready = staying_count - unready.len();
+
+    // With one or two voters, for example, every restart of a voter costs the majority. The user
+    // can accept that, but only while all other voters are ready.
+    let stops_no_voter = staying_count == voter_count;
+    let is_unavoidable = staying_count < needed;
+    let is_accepted = is_unavoidable && allows_unavoidable && unready.is_empty();
+    if stops_no_voter || ready >= needed || is_accepted {
         return (None, BTreeSet::new());
     }
+
     let mut lines = vec![format!(
         "The quorum would have no leader: it needs {needed} of {}, and would have {ready}.",
-        count(all, "voter")
+        count(voter_count, "voter")
     )];
-    if !missing.is_empty() {
+    if !unready.is_empty() {
         lines.push(format!(
             "Wait for {}; see `kraftd quorum`.",
-            named("voter", &missing)
+            noun_with_ids("voter", &unready)
         ));
     }
     let is_final = is_unavoidable && !allows_unavoidable;
     if is_final {
         lines.push(format!(
-            "Waiting cannot help: too few voters remain. {ALLOW}"
+            "Waiting cannot help: too few voters remain. {ALLOW_HINT}"
         ));
     }
-    (Some(no(is_final, lines)), missing)
+    let objection = Objection {
+        reply: Reply::No,
+        is_final,
+        lines,
+    };
+    (Some(objection), unready)
 }
 
-pub(super) fn assumed_min_isr(forecast: &Forecast) -> Option<Objection> {
-    (forecast.assumed > 0).then(|| Objection {
+/// Answers "unknown" if partitions stay writable only by an assumed `min.insync.replicas`.
+pub(super) fn unknown_min_isr_objection(forecast: &Forecast) -> Option<Objection> {
+    (forecast.unknown_min_isr_count > 0).then(|| Objection {
         reply: Reply::Unknown,
         is_final: true,
         lines: vec![
             format!(
                 "For {}, min.insync.replicas is unknown: it is set only in the brokers' static \
                  config.",
-                count(forecast.assumed, "partition")
+                count(forecast.unknown_min_isr_count, "partition")
             ),
             STATE_MIN_ISR.to_owned(),
         ],
     })
 }
 
-/// What a doubted broker has done, and what to do.
-pub(super) const UNSEEN: [&str; 2] = [
-    "not been seen fetching metadata since this check began",
-    "Try again in a few seconds: a broker that has died will be fenced by then.",
-];
-pub(super) const STALLED: [&str; 2] = [
-    "stopped replicating while still in the ISR",
-    "Try again in a few seconds, and see `kraftd status`.",
-];
+/// The text of an objection because of brokers that may have failed.
+#[derive(Clone, Copy)]
+pub(super) struct DoubtWording {
+    /// The words that follow "Broker 1 has".
+    symptom: &'static str,
+    advice: &'static str,
+}
 
-/// `worst` is the forecast if the brokers `ids` have died.
-pub(super) fn doubted(
-    worst: &Forecast,
-    ids: &BTreeSet<i32>,
-    [what, advice]: [&str; 2],
+pub(super) const UNSEEN_WORDING: DoubtWording = DoubtWording {
+    symptom: "not been seen fetching metadata since this check began",
+    advice: "Try again in a few seconds: a broker that has died will be fenced by then.",
+};
+pub(super) const STALLED_WORDING: DoubtWording = DoubtWording {
+    symptom: "stopped replicating while still in the ISR",
+    advice: "Try again in a few seconds, and see `kraftd status`.",
+};
+
+/// Answers "unknown" if a partition needs one of the `doubted` brokers to survive the stop.
+/// `worst_case` is the forecast in which those brokers are down.
+pub(super) fn doubted_brokers_objection(
+    worst_case: &Forecast,
+    doubted: &BTreeSet<i32>,
+    DoubtWording { symptom, advice }: DoubtWording,
 ) -> Option<Objection> {
-    let needed = Vec::from_iter(&worst.wait_for & ids);
+    let needed = Vec::from_iter(&worst_case.wait_for & doubted);
     (!needed.is_empty()).then(|| Objection {
         reply: Reply::Unknown,
         is_final: false,
         lines: vec![
-            format!("{} {what}.", brokers_have(&needed)),
+            format!("{} {symptom}.", brokers_have(&needed)),
             advice.to_owned(),
         ],
     })
 }
 
-pub(super) fn yes(
+/// The text of a yes, without the warnings: what the stop does, and how to go about it.
+pub(super) fn approval(
     evidence: Evidence<'_>,
     nodes: &BTreeSet<i32>,
     forecast: &Forecast,
@@ -284,37 +364,44 @@ pub(super) fn yes(
 ) -> Vec<String> {
     let quorum = evidence.quorum();
     let verb = if question.removes { "leave" } else { "stop" };
-    let mut first = format!("The cluster can let {} {verb}", named("node", nodes));
-    if forecast.leaders > 0 {
-        first += &format!("; {} would change", count(forecast.leaders, "leader"));
-    }
-    let own = voters_among(quorum, nodes).len();
-    let loses_quorum = own > 0 && 2 * own >= quorum.voters.len();
-    if loses_quorum {
-        first = format!(
-            "The quorum would have no leader meanwhile, which --allow-unavoidable accepts. {first}"
+    let mut headline = format!(
+        "The cluster can let {} {verb}",
+        noun_with_ids("node", nodes)
+    );
+    if forecast.leader_changes > 0 {
+        headline += &format!(
+            "; {} would change",
+            count(forecast.leader_changes, "leader")
         );
     }
-    let mut lines = vec![first + "."];
-    let diagnoses = quorum.diagnoses().into_values();
-    let sick = diagnoses.filter(|it| !evidence.facts.may_be_saturated(evidence.image, it));
-    for it in sick.filter(|it| it.illness.is_grave() && nodes.contains(&it.broker.0)) {
-        let how = match it.illness {
-            Illness::Hung => " Use SIGKILL: SIGTERM may never finish.",
-            _ => "",
-        };
-        let (id, illness) = (it.broker, it.illness.name());
-        // A broker that is kept fenced stalls behind no leader.
-        let why = if it.peers.is_empty() {
-            ""
-        } else {
-            ", so stopping it is the fix"
-        };
-        lines.push(format!("Broker {id} is {illness}{why}.{how}"));
+
+    // In a yes, the quorum loses its majority only if the user has accepted that.
+    let stopping_voters = voters_among(quorum, nodes).len();
+    let loses_quorum = stopping_voters > 0 && 2 * stopping_voters >= quorum.voters.len();
+    if loses_quorum {
+        headline = format!(
+            "The quorum would have no leader meanwhile, which --allow-unavoidable accepts. \
+             {headline}"
+        );
     }
-    lines.extend(effects(forecast, question.lists_all).flatten());
-    lines.extend(election(forecast));
-    if let Some(id) = (quorum.leader).filter(|it| nodes.contains(&it.0) && !loses_quorum) {
+    let mut lines = vec![headline + "."];
+
+    // A leader that a reassignment may saturate can look unreachable, so it is not called sick.
+    let diagnoses = quorum.diagnoses().into_values();
+    let sick =
+        diagnoses.filter(|diagnosis| !evidence.facts.may_be_saturated(evidence.image, diagnosis));
+    for diagnosis in sick {
+        if diagnosis.illness.is_grave() && nodes.contains(&diagnosis.broker.0) {
+            lines.push(sick_broker_line(&diagnosis));
+        }
+    }
+
+    lines.extend(outcome_lines(forecast, question.lists_all).flatten());
+    lines.extend(election_advice(forecast));
+    if let Some(id) = quorum.leader
+        && nodes.contains(&id.0)
+        && !loses_quorum
+    {
         lines.push(format!(
             "Controller {id} leads the quorum: in a rolling restart, stop it last."
         ));
@@ -322,17 +409,37 @@ pub(super) fn yes(
     lines
 }
 
-pub(super) fn election(forecast: &Forecast) -> Option<String> {
-    (forecast.stranded > 0).then(|| {
+/// Says that a broker that is to stop is sick, and how to stop it.
+fn sick_broker_line(diagnosis: &Diagnosis) -> String {
+    let id = diagnosis.broker;
+    let illness = diagnosis.illness.name();
+    let how = match diagnosis.illness {
+        Illness::Hung => " Use SIGKILL: SIGTERM may never finish.",
+        _ => "",
+    };
+
+    // A broker that is kept fenced has no peers in its diagnosis: it holds up no replication, so
+    // its stop fixes nothing.
+    let why = if diagnosis.peers.is_empty() {
+        ""
+    } else {
+        ", so stopping it is the fix"
+    };
+    format!("Broker {id} is {illness}{why}.{how}")
+}
+
+/// The advice to run `kraftd elect`, if the stop of a sick leader leaves partitions offline.
+pub(super) fn election_advice(forecast: &Forecast) -> Option<String> {
+    (forecast.unclean_election_count > 0).then(|| {
         format!(
             "After the stop, run `kraftd elect` with --execute for {} without another eligible \
          replica; messages that the elected replica lacks are lost.",
-            count(forecast.stranded, "partition")
+            count(forecast.unclean_election_count, "partition")
         )
     })
 }
 
-/// What can fail while `nodes` are down. A forecast does not change the reply.
+/// Warns of what else can fail while `nodes` are down. These warnings never change the reply.
 pub(super) fn warnings(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<String> {
     let subject = Subject {
         counts: &Counts::without_partitions(evidence.image),
@@ -343,78 +450,101 @@ pub(super) fn warnings(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<Str
         scope: Scope::Cluster,
         lists_all: false,
     };
-    let of_others = forecasts(&subject).filter(|found| {
-        found.is_problem()
-            && found
+
+    let risks_of_other_nodes = forecasts(&subject).filter(|finding| {
+        finding.is_problem()
+            && finding
                 .brokers
                 .iter()
-                .chain(&found.controller)
+                .chain(&finding.controller)
                 .any(|id| !nodes.contains(id))
     });
-    let lines = of_others
+    let lines = risks_of_other_nodes
         .take(EXAMPLES_MAX)
-        .map(|found| format!("Warning, another node may fail meanwhile: {}", found.text));
+        .map(|finding| format!("Warning, another node may fail meanwhile: {}", finding.text));
 
-    // The leader's stop is the election that such a broker may not survive.
+    // Stopping the quorum's leader causes an election. A broker whose `controller.quorum.voters`
+    // lacks the winner is then fenced.
     let leader = evidence.quorum().leader;
-    let unlisted = if leader.is_some_and(|id| nodes.contains(&id.0)) {
+    let incomplete_voter_list = if leader.is_some_and(|id| nodes.contains(&id.0)) {
         voter_lists::finding(&subject)
     } else {
         None
     };
-    let lines = lines.chain(unlisted.map(|found| {
+    let lines = lines.chain(incomplete_voter_list.map(|finding| {
         format!(
             "Warning, the next leader may cut a broker off: {} {}",
-            found.text, found.advice
+            finding.text, finding.advice
         )
     }));
 
-    let blind = evidence
+    let sampling_gap = evidence
         .facts
         .sampling
         .gap()
         .filter(|why| **why != Reason::NotAsked);
     lines
-        .chain(blind.map(|why| format!("A sick broker may go unnoticed: {why}.")))
+        .chain(sampling_gap.map(|why| format!("A sick broker may go unnoticed: {why}.")))
         .collect()
 }
 
-/// For brokers that are fenced, but fetch.
-pub(super) fn starting(ids: &BTreeSet<i32>) -> Option<String> {
+/// Warns that the brokers `ids`, which are to stop, have not finished starting.
+pub(super) fn still_starting_warning(ids: &BTreeSet<i32>) -> Option<String> {
     let who = brokers_have(&Vec::from_iter(ids.iter().copied()));
     (!ids.is_empty()).then(|| {
         format!("{who} not finished starting: after a stop now, log recovery may start over.")
     })
 }
 
-/// For a cluster without a problem: whether it survives the failure of a broker or rack.
+/// Says whether a cluster without problems would survive the failure of any one broker or rack.
 pub fn survival(subject: &Subject<'_>) -> String {
     let brokers = subject.image().brokers().values();
     let mut racks: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
     for (rack, id) in brokers
         .clone()
-        .filter_map(|it| Some((it.rack.as_deref()?, it.id)))
+        .filter_map(|broker| Some((broker.rack.as_deref()?, broker.id)))
     {
         racks.entry(rack).or_default().insert(id.0);
     }
-    let singles = brokers.map(|it| (format!("broker {}", it.id), BTreeSet::from([it.id.0])));
-    let are_several = racks.len() > 1;
-    let racks = racks.into_iter().filter(|_| are_several);
-    let mut groups = singles.chain(racks.map(|(name, ids)| (format!("rack {name}"), ids)));
-    match groups.find(|(_, ids)| voters(subject.quorum(), ids, false).0.is_some()) {
+
+    // The failure of a rack is considered only in a cluster with several racks.
+    if racks.len() == 1 {
+        racks.clear();
+    }
+
+    let single_brokers = brokers.map(|broker| {
+        (
+            format!("broker {}", broker.id),
+            BTreeSet::from([broker.id.0]),
+        )
+    });
+    let racks = racks
+        .into_iter()
+        .map(|(name, ids)| (format!("rack {name}"), ids));
+    let breaks_quorum = |ids: &BTreeSet<i32>| {
+        let (objection, _) = quorum_objection(subject.quorum(), ids, false);
+        objection.is_some()
+    };
+    match single_brokers
+        .chain(racks)
+        .find(|(_, ids)| breaks_quorum(ids))
+    {
         Some((name, _)) => format!(
             "If {name} fails, the quorum has no leader, and no partition gets a new leader."
         ),
-        None => partitions_survive(subject).to_owned(),
+        None => replica_tolerance_sentence(subject).to_owned(),
     }
 }
 
-fn partitions_survive(subject: &Subject<'_>) -> &'static str {
-    let (counts, brokers) = (subject.counts, subject.image().brokers().values());
-    let has = |weakness| counts.weaknesses.contains_key(&weakness);
+/// Says whether all partitions keep enough replicas if one broker or rack fails.
+fn replica_tolerance_sentence(subject: &Subject<'_>) -> &'static str {
+    let counts = subject.counts;
+    let has_weakness = |weakness| counts.weaknesses.contains_key(&weakness);
     let defaults = &counts.default_min_isr;
-    let racks = BTreeSet::from_iter(brokers.map(|it| it.rack.as_deref()));
-    if has(Weakness::SingleReplica) || has(Weakness::NoRestart) {
+    let brokers = subject.image().brokers().values();
+    let racks = BTreeSet::from_iter(brokers.map(|broker| broker.rack.as_deref()));
+
+    if has_weakness(Weakness::SingleReplica) || has_weakness(Weakness::NoRestart) {
         "Some partitions stop accepting writes if one broker fails."
     } else if defaults.is_guessed() {
         "Whether enough replicas remain if one broker fails depends on --min-isr."
@@ -422,7 +552,7 @@ fn partitions_survive(subject: &Subject<'_>) -> &'static str {
         "Whether enough replicas remain if one broker fails depends on the reassignments."
     } else if racks.len() < 2 || racks.contains(&None) {
         "Enough replicas remain if any one broker fails."
-    } else if has(Weakness::RackLoss) {
+    } else if has_weakness(Weakness::RackLoss) {
         "Enough replicas remain if any one broker fails, but not if a rack does."
     } else {
         "Enough replicas remain if any one broker or rack fails."

@@ -7,41 +7,57 @@ use kraftd_core::types::NodeId;
 
 use crate::facts::quorum::QuorumView;
 
-/// A wave has at most `max` nodes, one replica of each partition and one voter. The wave of the
-/// quorum's leader is the last. Fenced brokers are left out unless they are voters.
-pub fn waves(image: &Image, quorum: &QuorumView, max: usize) -> Vec<Vec<i32>> {
-    let brokers = image.brokers().values().filter(|it| !it.fenced);
-    let voters = Vec::from_iter(quorum.voter_ids().map(|it| it.0));
-    let ids = BTreeSet::from_iter(brokers.map(|it| it.id.0).chain(voters.iter().copied()));
+/// Divides the nodes into waves for a rolling restart. A wave has at most `max_size` nodes, at most
+/// one replica of each partition, and at most one voter. The wave with the quorum's leader comes
+/// last. Fenced brokers are left out unless they are voters.
+pub fn waves(image: &Image, quorum: &QuorumView, max_size: usize) -> Vec<Vec<i32>> {
+    let brokers = image.brokers().values().filter(|broker| !broker.fenced);
+    let voters = Vec::from_iter(quorum.voter_ids().map(|id| id.0));
+    let ids = BTreeSet::from_iter(
+        brokers
+            .map(|broker| broker.id.0)
+            .chain(voters.iter().copied()),
+    );
     let ids = Vec::from_iter(ids);
-    // For each node, those with which it shares a partition or the quorum.
+
+    // Two nodes conflict if they share a partition or are both voters. From here on, a node is an
+    // index into `ids`.
     let mut conflicts = vec![vec![false; ids.len()]; ids.len()];
     let mut members = Vec::new();
-    let groups = image.partitions().map(|it| it.state.replicas());
-    for group in groups.chain([&voters[..]]) {
+    let replica_lists = image
+        .partitions()
+        .map(|partition| partition.state.replicas());
+    for group in replica_lists.chain([&voters[..]]) {
         members.clear();
         members.extend(group.iter().filter_map(|id| ids.binary_search(id).ok()));
-        for &one in &members {
-            members
-                .iter()
-                .for_each(|other| conflicts[one][*other] = true);
+        for &node in &members {
+            for &other in &members {
+                conflicts[node][other] = true;
+            }
         }
     }
-    // The brokers of a rack rarely conflict, so this order finds few waves.
-    let mut order = Vec::from_iter(0..ids.len());
-    order.sort_by_key(|at| image.broker(NodeId(ids[*at])).map(|it| it.rack.as_deref()));
+
+    // Each node joins the first wave in which it fits. The brokers of a rack rarely conflict, so
+    // taking them rack by rack gives few waves.
+    let mut nodes_by_rack = Vec::from_iter(0..ids.len());
+    nodes_by_rack.sort_by_key(|node| {
+        image
+            .broker(NodeId(ids[*node]))
+            .map(|broker| broker.rack.as_deref())
+    });
     let mut waves: Vec<Vec<usize>> = Vec::new();
-    for node in order {
-        let fits = |wave: &[usize]| wave.len() < max && wave.iter().all(|it| !conflicts[node][*it]);
-        match waves.iter_mut().find(|it| fits(it)) {
+    for node in nodes_by_rack {
+        let fits = |wave: &[usize]| {
+            wave.len() < max_size && wave.iter().all(|other| !conflicts[node][*other])
+        };
+        match waves.iter_mut().find(|wave| fits(wave)) {
             Some(wave) => wave.push(node),
             None => waves.push(vec![node]),
         }
     }
-    waves.sort_by_key(|wave| {
-        wave.iter()
-            .any(|at| Some(NodeId(ids[*at])) == quorum.leader)
-    });
-    let named = |wave: Vec<usize>| wave.into_iter().map(|at| ids[at]).collect();
-    waves.into_iter().map(named).collect()
+
+    let is_leader = |node: &usize| Some(NodeId(ids[*node])) == quorum.leader;
+    waves.sort_by_key(|wave| wave.iter().any(is_leader));
+    let to_ids = |wave: Vec<usize>| wave.into_iter().map(|node| ids[node]).collect();
+    waves.into_iter().map(to_ids).collect()
 }
