@@ -1,4 +1,4 @@
-//! The choice for one partition, from the answers of its replicas.
+//! Chooses the leader for one offline partition, from what its replicas report about their logs.
 
 use std::sync::Arc;
 
@@ -21,16 +21,22 @@ use crate::remedies::candidates::{change, elected, guess, is_compared, is_new};
 /// What an active broker has answered for one replica, or why it has not answered at all.
 pub type Answer = Result<Result<LogEnd, NoLogEnd>, Arc<str>>;
 
-/// The flags of the same names.
+/// The flags of `kraftd elect` that affect the choice.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
+    /// `--allow-unanswered`: elect even if a running broker has not reported its log.
     pub allows_unanswered: bool,
+    /// `--allow-empty`: elect even if the best replica is empty.
     pub allows_empty: bool,
+    /// `--drop-unregistered`: remove the replicas of unregistered brokers to allow a reorder.
     pub drops_unregistered: bool,
+    /// `--accept-recommended`: elect the recommended replica if none is provably the best.
     pub accepts_recommended: bool,
+    /// `--broker`: the broker to elect if no replica is provably the best.
     pub broker: Option<i32>,
 }
 
+/// What is known about one replica of an offline partition.
 #[derive(Clone, Debug)]
 pub(super) struct Replica {
     pub broker: i32,
@@ -40,23 +46,25 @@ pub(super) struct Replica {
     pub is_starting: bool,
     /// The broker runs with this replica, but is fenced.
     pub is_cut_off: bool,
-    /// The replica was in sync to the end.
-    pub is_complete: bool,
-    /// Lower for a replica that stayed in the ISR longer; equal if the history does not show that.
+    /// The replica was in sync until the partition went offline: it is in the ISR or the ELR.
+    pub was_in_sync: bool,
+    /// The rank is lower for a replica that stayed in the ISR longer. Two ranks are equal if the
+    /// metadata log does not show which replica left first.
     pub isr_rank: u32,
-    /// See [`is_new`].
+    /// A reassignment adds the replica, or no leader has filled its directory yet.
     pub is_new: bool,
-    /// `None` if the broker is not active.
+    /// What the broker has reported about its log. `None` if the broker is not active.
     pub answer: Option<Answer>,
 }
 
 impl Replica {
+    /// The replica's log, if the broker has reported it.
     pub(super) fn log(&self) -> Option<&LogEnd> {
         self.answer.as_ref()?.as_ref().ok()?.as_ref().ok()
     }
 
     /// Whether a running broker may have a log that it has not reported.
-    fn is_silent(&self) -> bool {
+    fn has_unreported_log(&self) -> bool {
         match self.answer {
             None => self.is_starting || self.is_cut_off,
             Some(Ok(Ok(_))) => false,
@@ -66,56 +74,68 @@ impl Replica {
     }
 }
 
-/// Why a partition gets no election; most name a broker.
+/// Why a partition gets no election. The number in a variant is a broker id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Obstacle {
+    /// No replica is able to lead.
     NoReplica,
+    /// This broker runs and may have the best log, but has not reported it.
     Unanswered(i32),
-    /// Each choice can lose messages that another one keeps.
+    /// Whichever replica is elected, messages that another one has can be lost.
     Undecided,
-    /// The same, but one choice is recommended.
+    /// No replica is provably the best, but one is recommended.
     Unproven,
-    /// This replica replaces the one that the operator has named.
+    /// This broker's log is provably better than that of the broker that the operator has named.
     Replaced(i32),
     /// The best replica is empty, perhaps on a new disk, and another one has not answered.
     Empty(i32),
-    /// The best log is in a directory that the metadata does not have.
+    /// This broker has the best log, but in a directory that the metadata does not assign to it.
     OnNewDisk(i32),
-    /// Kafka elects this worse replica in any order.
+    /// Kafka would elect this broker, which has a worse log, whatever the order of the replicas.
     Preferred(i32),
-    /// The same, but the controller may overrule that choice.
+    /// Kafka would elect this broker with a worse log, but the controller is comparing the logs and
+    /// may overrule that.
     Comparing(i32),
+    /// This broker has the best log, but is demoted or listed as sick, so another one would win.
     Demoted(i32),
-    /// Controllers refuse each list with this broker.
+    /// The replicas need a reorder, but the controller refuses a list with this unregistered
+    /// broker.
     Unregistered(i32),
-    /// The same, because all its log directories are cordoned.
+    /// The replicas need a reorder, but the controller refuses a list with this broker, because all
+    /// its log directories are cordoned.
     Cordoned(i32),
 }
 
+/// What has become of an offline partition. Reports list the outcomes in this order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outcome {
-    /// This broker leads, but its log lacks messages of the choice.
+    /// This broker was elected, although its log lacks messages that the chosen replica has.
     Worse(i32),
+    /// The controller has refused the reorder or the election, for this reason.
     Refused(String),
-    /// The answers no longer count, because the partition or one of its brokers has changed.
+    /// The partition or one of its brokers has changed since the replicas reported their logs.
     Changed,
     Skipped(Obstacle),
+    /// The election is possible, and has not been executed yet.
     Planned,
+    /// This broker leads the partition.
     Led(i32),
 }
 
-/// One partition without a leader.
+/// One offline partition: its replicas, the leader chosen for it, and the outcome.
 #[derive(Clone, Debug)]
 pub struct Case {
     pub partition: PartitionName,
     pub(super) topic_id: Uuid,
     pub(super) replicas: Vec<Replica>,
-    /// A guess if that replica has not answered.
+    /// The broker to elect. It is only a guess if that broker has not reported its log.
     pub choice: Option<i32>,
-    /// Only if no replica has a proof.
+    /// The broker that probably has the best log. It is set only if none is provably the best.
     pub recommended: Option<i32>,
-    /// The topic has had one since all replicas of this partition were last in sync.
-    pub(super) follows_doubtful_election: bool,
+    /// Whether the topic has had an election that may have lost messages, since all replicas of
+    /// this partition were last in sync.
+    pub(super) follows_lossy_election: bool,
+    /// The change of the replica order that the election needs, if it needs one.
     pub(super) reorder: Option<Reorder>,
     /// All obstacles that a flag waives, whether the flag is given or not.
     pub(super) guards: Vec<Guard>,
@@ -123,78 +143,95 @@ pub struct Case {
 }
 
 impl Case {
-    /// `answer` has those of all active brokers.
+    /// Plans the election of `partition`. `answer` returns the answer of each active broker.
     pub fn new(
         subject: &Subject<'_>,
-        found: FoundPartition<'_>,
+        partition: FoundPartition<'_>,
         options: Options,
         answer: impl Fn(i32) -> Option<Answer>,
     ) -> Self {
-        let (topic, index, it) = (found.topic, found.index, found.state);
+        let topic = partition.topic;
+        let state = partition.state;
         let rules = Rules::new(subject.policy());
-        let (timeline, key) = (subject.timeline, (topic.id(), index.0));
+        let timeline = subject.timeline;
+        let timeline_key = (topic.id(), partition.index.0);
+
         // A replica that the history never shows in the ISR has left before all others.
-        let isr_rank = |broker| match it.isr().contains(&broker) {
-            true => Some(0),
-            false => timeline.last_in_sync(key)?.rank(broker),
+        let isr_rank = |broker| {
+            if state.isr().contains(&broker) {
+                return 0;
+            }
+            let isr_order = timeline.last_in_sync(timeline_key);
+            isr_order
+                .and_then(|order| order.rank(broker))
+                .unwrap_or(u32::MAX)
         };
-        let shrunk = timeline.isr_below_since(key, it.replicas().len());
-        let unclean = timeline.last_lossy_election(topic.id());
-        let replicas = it.replicas().iter().map(|&broker| Replica {
+        let replicas = state.replicas().iter().map(|&broker| Replica {
             broker,
-            phase: ReplicaPhase::of(rules.image, it, broker),
-            can_lead: rules.image.may_lead(it, broker),
-            is_starting: subject.is_starting(broker) && rules.image.has_online_replica(it, broker),
+            phase: ReplicaPhase::of(rules.image, state, broker),
+            can_lead: rules.image.may_lead(state, broker),
+            is_starting: subject.is_starting(broker)
+                && rules.image.has_online_replica(state, broker),
             is_cut_off: subject.facts.cut_off(rules.image, broker).is_some()
-                && rules.image.has_online_replica(it, broker),
-            is_complete: it.isr().contains(&broker) || it.elr().contains(&broker),
-            isr_rank: isr_rank(broker).unwrap_or(u32::MAX),
-            is_new: is_new(rules.image, found, broker),
+                && rules.image.has_online_replica(state, broker),
+            was_in_sync: state.isr().contains(&broker) || state.elr().contains(&broker),
+            isr_rank: isr_rank(broker),
+            is_new: is_new(rules.image, partition, broker),
             answer: answer(broker),
         });
+
+        // A lossy election is harmless only if the ISR is known to have been complete after it.
+        let isr_shrunk_since = timeline.isr_below_since(timeline_key, state.replicas().len());
+        let last_lossy_election = timeline.last_lossy_election(topic.id());
+        let follows_lossy_election = last_lossy_election.is_some_and(|election_time| {
+            isr_shrunk_since.is_none_or(|since| !since.is_exact || since.time <= election_time)
+        });
+
         let mut case = Self {
-            partition: PartitionName::of(topic, index),
+            partition: PartitionName::of(topic, partition.index),
             topic_id: topic.id(),
             replicas: replicas.collect(),
             choice: None,
             recommended: None,
-            follows_doubtful_election: unclean.is_some_and(|time| {
-                shrunk.is_none_or(|since| !since.is_exact || since.time <= time)
-            }),
+            follows_lossy_election,
             reorder: None,
             guards: Vec::new(),
             outcome: Outcome::Skipped(Obstacle::NoReplica),
         };
 
-        case.guards = case.find_guards(subject, found, options.broker);
-        case.decide(subject, found, options);
+        case.guards = case.find_guards(subject, partition, options.broker);
+        case.decide(subject, partition, options);
         case
     }
 
-    /// Finds the guards on the way to an election, by waiving one after the other. `broker` is the
-    /// value of `--broker`. Overwrites the decision.
+    /// Finds all guards on the way to an election, by waiving one after the other. `broker` is the
+    /// value of `--broker`. This overwrites the decision, so the caller must decide again.
     fn find_guards(
         &mut self,
         subject: &Subject<'_>,
-        found: FoundPartition<'_>,
+        partition: FoundPartition<'_>,
         broker: Option<i32>,
     ) -> Vec<Guard> {
-        let silent = self.replicas.iter().filter(|replica| replica.is_silent());
-        let mut guards = Vec::from_iter(silent.map(|replica| Guard::Unanswered(replica.broker)));
+        let unanswered = self
+            .replicas
+            .iter()
+            .filter(|replica| replica.has_unreported_log());
+        let mut guards =
+            Vec::from_iter(unanswered.map(|replica| Guard::Unanswered(replica.broker)));
         let mut options = Options {
             allows_unanswered: true,
             ..Options::default()
         };
 
-        // Each round sets one more option, or is the last.
+        // Each round waives one more obstacle, or ends the search.
         loop {
-            self.decide(subject, found, options);
+            self.decide(subject, partition, options);
             let Outcome::Skipped(obstacle) = self.outcome else {
                 return guards;
             };
 
             match obstacle {
-                // No flag leads to an election.
+                // Without a replica, no flag can lead to an election, so no guard matters.
                 Obstacle::NoReplica => return Vec::new(),
                 Obstacle::Unproven if broker.is_none() && !options.accepts_recommended => {
                     guards.push(Guard::Unproven);
@@ -209,7 +246,7 @@ impl Case {
                     options.allows_empty = true;
                 }
                 Obstacle::Unregistered(_) if !options.drops_unregistered => {
-                    let replicas = found.state.replicas().iter();
+                    let replicas = partition.state.replicas().iter();
                     let unregistered =
                         replicas.filter(|id| subject.image().broker(NodeId(**id)).is_none());
                     guards.extend(unregistered.map(|id| Guard::Unregistered(*id)));
@@ -220,19 +257,19 @@ impl Case {
         }
     }
 
-    /// Sets the choice, the recommendation, the order and the outcome for these options.
-    fn decide(&mut self, subject: &Subject<'_>, found: FoundPartition<'_>, options: Options) {
+    /// Sets the choice, the recommendation, the reorder and the outcome for these options.
+    fn decide(&mut self, subject: &Subject<'_>, partition: FoundPartition<'_>, options: Options) {
         let rules = Rules::new(subject.policy());
-        let chosen = self.choose(subject, rules, found, options);
+        let chosen = self.choose(subject, rules, partition, options);
         self.choice = chosen.ok();
 
-        let arranged = chosen.and_then(|choice| {
-            self.check(is_new(rules.image, found, choice), choice, options)?;
-            arrange(rules, found, choice, options)
+        let plan = chosen.and_then(|choice| {
+            self.check_choice(is_new(rules.image, partition, choice), choice, options)?;
+            plan_reorder(rules, partition, choice, options)
         });
-        (self.outcome, self.reorder) = match arranged {
+        (self.outcome, self.reorder) = match plan {
             Ok(reorder) => (Outcome::Planned, reorder),
-            Err(Obstacle::Preferred(id)) if is_compared(subject, found) => {
+            Err(Obstacle::Preferred(id)) if is_compared(subject, partition) => {
                 (Outcome::Skipped(Obstacle::Comparing(id)), None)
             }
             Err(Obstacle::Undecided) if self.recommended.is_some() => {
@@ -243,103 +280,152 @@ impl Case {
     }
 
     pub(super) fn log_of(&self, broker: i32) -> Option<&LogEnd> {
-        self.replicas.iter().find(|it| it.broker == broker)?.log()
+        self.replicas
+            .iter()
+            .find(|replica| replica.broker == broker)?
+            .log()
     }
 
-    /// What the election of `leader` does to the log of `other`, if both have answered and no proof
-    /// justifies that. Without the answer to a question, the whole log is in doubt.
+    /// What the election of `leader` does to the log of `other`. `None` if the election is provably
+    /// harmless, or if one of the two has not reported its log.
     pub(super) fn damage(&self, leader: i32, other: i32) -> Option<Damage> {
-        let (own, log) = self.log_of(leader).zip(self.log_of(other))?;
-        let whole = Damage::of_whole_log(log);
-        (leader != other).then(|| damage(own, log).unwrap_or(Some(whole)))?
+        let leader_log = self.log_of(leader)?;
+        let other_log = self.log_of(other)?;
+        if leader == other {
+            return None;
+        }
+
+        // If a fact for the comparison is missing, any message of the other log may be lost.
+        let worst_case = Damage::of_whole_log(other_log);
+        damage(leader_log, other_log).unwrap_or(Some(worst_case))
     }
 
     /// Whether a controller that compares the logs would elect `rival` instead of `choice`.
-    fn replaces(&self, rival: i32, choice: i32) -> bool {
+    fn would_overrule(&self, rival: i32, choice: i32) -> bool {
         let logs = self.log_of(rival).zip(self.log_of(choice));
         logs.is_some_and(|(rival, choice)| {
             matches!(prove(rival, choice, true), Ok(Some(_))) && has_hole(rival, choice) != Ok(true)
         })
     }
 
-    /// The controller's own choice wins a tie, so that the list can stay as it is.
+    /// Picks the broker to elect, and sets the recommendation.
     fn choose(
         &mut self,
         subject: &Subject<'_>,
         rules: Rules<'_>,
-        found: FoundPartition<'_>,
+        partition: FoundPartition<'_>,
         options: Options,
     ) -> Result<i32, Obstacle> {
-        let first = elected(change(rules, found), Election::Unclean).ok_or(Obstacle::NoReplica)?;
+        let kafka_choice =
+            elected(change(rules, partition), Election::Unclean).ok_or(Obstacle::NoReplica)?;
+
+        // The replica that Kafka would elect wins a tie, so that the order can stay as it is.
         let running = self.replicas.iter().filter(|replica| replica.can_lead);
         let mut running = Vec::from_iter(running.map(|replica| replica.broker));
-        running.sort_by_key(|id| (*id != first, rules.rank(*id)));
-        let (known, silent): (Vec<i32>, Vec<i32>) =
+        running.sort_by_key(|id| (*id != kafka_choice, rules.rank(*id)));
+        let (answered, unanswered): (Vec<i32>, Vec<i32>) =
             running.iter().partition(|id| self.log_of(**id).is_some());
-        self.recommended = self
-            .recommend(&known)
-            .filter(|_| self.silence(options).is_none());
-        let is_best = |id: &i32| known.iter().all(|other| self.damage(*id, *other).is_none());
-        let named = self.named(options).filter(|id| known.contains(id));
-        match known.iter().copied().find(is_best).or(named) {
+
+        // A broker that has not answered may have a better log than any recommendation.
+        let missing_answer = self.missing_answer(options);
+        self.recommended = if missing_answer.is_none() {
+            self.recommend(&answered)
+        } else {
+            None
+        };
+
+        // The operator's choice counts only if no replica is provably the best.
+        let harms_no_other = |id: &i32| {
+            answered
+                .iter()
+                .all(|other| self.damage(*id, *other).is_none())
+        };
+        let proven_best = answered.iter().copied().find(harms_no_other);
+        let accepted = self
+            .accepted_broker(options)
+            .filter(|id| answered.contains(id));
+        match proven_best.or(accepted) {
             Some(best) if self.log_of(best).is_some_and(|log| log.end > 0) => Ok(best),
-            None if !known.is_empty() => Err(self.silence(options).unwrap_or(Obstacle::Undecided)),
-            empty => {
-                let guessed = guess(subject, found, silent.into_iter());
-                guessed.or(empty).ok_or(Obstacle::NoReplica)
+            None if !answered.is_empty() => Err(missing_answer.unwrap_or(Obstacle::Undecided)),
+            // The best known log is empty, or none is known. A replica that has not answered cannot
+            // have fewer messages, so it comes first.
+            empty_best => {
+                let guessed = guess(subject, partition, unanswered.into_iter());
+                guessed.or(empty_best).ok_or(Obstacle::NoReplica)
             }
         }
     }
 
-    /// The broker that the operator accepts without a proof.
-    fn named(&self, options: Options) -> Option<i32> {
-        let accepted = self.recommended.filter(|_| options.accepts_recommended);
-        options.broker.or(accepted)
+    /// The broker that the operator accepts as the leader without a proof.
+    fn accepted_broker(&self, options: Options) -> Option<i32> {
+        if options.accepts_recommended {
+            options.broker.or(self.recommended)
+        } else {
+            options.broker
+        }
     }
 
-    fn silence(&self, options: Options) -> Option<Obstacle> {
-        let silent = self.replicas.iter().find(|replica| replica.is_silent());
-        let silent = silent.filter(|_| !options.allows_unanswered)?;
-        Some(Obstacle::Unanswered(silent.broker))
+    /// The obstacle for the first running broker that has not reported its log, unless a flag
+    /// waives it.
+    fn missing_answer(&self, options: Options) -> Option<Obstacle> {
+        if options.allows_unanswered {
+            return None;
+        }
+        let replica = self
+            .replicas
+            .iter()
+            .find(|replica| replica.has_unreported_log())?;
+        Some(Obstacle::Unanswered(replica.broker))
     }
 
-    /// Whether the election could erase a better log that an operator can still save.
-    fn check(&self, is_new: bool, choice: i32, options: Options) -> Result<(), Obstacle> {
+    /// Rejects `choice` if its election could erase a better log that an operator can still save.
+    fn check_choice(
+        &self,
+        is_new_replica: bool,
+        choice: i32,
+        options: Options,
+    ) -> Result<(), Obstacle> {
         let replicas = || self.replicas.iter();
-        if let Some(better) = replicas().find(|replica| self.replaces(replica.broker, choice)) {
-            return Err(match better.can_lead {
-                true => Obstacle::Replaced(better.broker),
-                false => Obstacle::OnNewDisk(better.broker),
+        if let Some(better) = replicas().find(|replica| self.would_overrule(replica.broker, choice))
+        {
+            return Err(if better.can_lead {
+                Obstacle::Replaced(better.broker)
+            } else {
+                Obstacle::OnNewDisk(better.broker)
             });
         }
+
         let is_harmed = |replica: &Replica| self.damage(choice, replica.broker).is_some();
-        if self.named(options) != Some(choice) && replicas().any(is_harmed) {
+        if self.accepted_broker(options) != Some(choice) && replicas().any(is_harmed) {
             return Err(Obstacle::Undecided);
         }
-        let answers = replicas().filter(|it| it.log().is_some()).count();
-        // Two old replicas without messages confirm each other.
-        let is_empty = (is_new || answers == 1)
-            && answers < self.replicas.len()
-            && self.log_of(choice).is_some_and(|it| it.end == 0);
-        match self.silence(options) {
+
+        // An empty log may be the result of a lost disk, while a missing replica has the messages.
+        // But an old empty replica is credible if a second replica has answered too.
+        let answer_count = replicas().filter(|replica| replica.log().is_some()).count();
+        let is_suspiciously_empty = (is_new_replica || answer_count == 1)
+            && answer_count < self.replicas.len()
+            && self.log_of(choice).is_some_and(|log| log.end == 0);
+        match self.missing_answer(options) {
             Some(obstacle) => Err(obstacle),
-            None if is_empty && !options.allows_empty => Err(Obstacle::Empty(choice)),
+            None if is_suspiciously_empty && !options.allows_empty => Err(Obstacle::Empty(choice)),
             None => Ok(()),
         }
     }
 }
 
-/// Whether an unclean election with this list gives `choice`. Java ignores a demotion, and either
-/// controller may be the active one by then.
-pub(super) fn wins(
+/// Checks that an unclean election with the replicas in this order elects `choice`. That must hold
+/// by the rules of both kraftd and the Java controller, which ignores a demotion, because either
+/// may be the active controller by then.
+pub(super) fn check_wins(
     rules: Rules<'_>,
-    found: FoundPartition<'_>,
-    list: &[i32],
+    partition: FoundPartition<'_>,
+    replica_order: &[i32],
     choice: i32,
 ) -> Result<(), Obstacle> {
     let winner = |rules| {
         elected(
-            change(rules, found).replicas(list.to_vec()),
+            change(rules, partition).replicas(replica_order.to_vec()),
             Election::Unclean,
         )
     };
@@ -350,37 +436,40 @@ pub(super) fn wins(
     }
 }
 
-/// The order in which `choice` wins; `None` for the present one.
-fn arrange(
+/// Finds a replica order in which `choice` wins. Returns `None` if it wins in the present order.
+fn plan_reorder(
     rules: Rules<'_>,
-    found: FoundPartition<'_>,
+    partition: FoundPartition<'_>,
     choice: i32,
     options: Options,
 ) -> Result<Option<Reorder>, Obstacle> {
-    let (topic, index, it) = (found.topic, found.index, found.state);
-    if wins(rules, found, it.replicas(), choice).is_ok() {
+    let state = partition.state;
+    if check_wins(rules, partition, state.replicas(), choice).is_ok() {
         return Ok(None);
     }
+
     let is_unregistered = |id: &i32| rules.image.broker(NodeId(*id)).is_none();
-    let mut removing = it.replicas().to_vec();
+    let mut removing = state.replicas().to_vec();
     removing.retain(|id| {
-        it.removing().contains(id) || (options.drops_unregistered && is_unregistered(id))
+        state.removing().contains(id) || (options.drops_unregistered && is_unregistered(id))
     });
     removing.sort_unstable();
     let unchanged = Reorder {
-        partition: PartitionName::of(topic, index),
-        topic_id: topic.id(),
-        original: it.replicas().to_vec(),
+        partition: PartitionName::of(partition.topic, partition.index),
+        topic_id: partition.topic.id(),
+        original: state.replicas().to_vec(),
         temporary: Vec::new(),
         removing,
     };
     let reorder = unchanged.with_first(choice);
-    wins(rules, found, &reorder.temporary, choice)?;
+    check_wins(rules, partition, &reorder.temporary, choice)?;
+
+    // The reorder is a reassignment, so the controller validates each broker in its target.
     let refusal = |id: i32| match rules.image.broker(NodeId(id)) {
         None => Some(Obstacle::Unregistered(id)),
         Some(broker) => (!broker.has_uncordoned_dir()).then_some(Obstacle::Cordoned(id)),
     };
-    match reorder.forward().into_iter().find_map(refusal) {
+    match reorder.temporary_target().into_iter().find_map(refusal) {
         Some(obstacle) => Err(obstacle),
         None => Ok(Some(reorder)),
     }

@@ -1,8 +1,8 @@
 //! The obstacles to an election that a flag waives.
 //!
-//! A flag applies to all partitions, and an outcome names only the first obstacle of each. So
-//! the flag that one partition asks for could also waive a hidden obstacle of another. The report
-//! therefore warns of every guard that a partition meets, with or without its flag.
+//! A flag applies to all partitions, but an outcome names only the first obstacle of its partition.
+//! So the flag that one partition asks for could also waive a hidden obstacle of another. The
+//! report therefore warns of every guard that a partition meets, with or without its flag.
 
 /// A reason against an election that the operator can accept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,7 +20,7 @@ pub(super) enum Guard {
 }
 
 impl Guard {
-    /// What the flag does, and what is at stake.
+    /// Says what the flag for this guard does, and what can be lost by it.
     pub(super) fn sentence(self) -> String {
         match self {
             Self::Unanswered(id) => format!(

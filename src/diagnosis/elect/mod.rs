@@ -1,10 +1,12 @@
-//! `kraftd elect`: the best replica of each offline partition, and the steps that elect it.
+//! `kraftd elect`: finds the best replica of each offline partition, and elects it.
 //!
-//! The best replica equals each other one, or replaces it by a [proof](kraftd_core::types::proof).
-//! Without such a replica, the operator chooses, or accepts a recommendation.
+//! A replica is the best if, compared with each other replica, its log is equal or
+//! [provably](kraftd_core::types::proof) better. If there is no such replica, the operator names
+//! the leader or accepts a recommendation.
 //!
-//! ElectLeaders cannot name a replica: an unclean election takes the first one that runs. So the
-//! best replica moves to the front of its list for the time of the election.
+//! ElectLeaders cannot name a replica: an unclean election takes the first running one in the
+//! replica list. So the command moves the best replica to the front of that list, elects, and then
+//! restores the order.
 
 mod case;
 mod guards;

@@ -1,4 +1,4 @@
-//! What `kraftd elect` must still ask the replicas of a partition.
+//! The queries with which `kraftd elect` asks the replicas of a partition about their logs.
 
 use std::collections::BTreeMap;
 
@@ -8,20 +8,21 @@ use kraftd_core::types::damage::damage;
 use kraftd_core::types::holes::has_hole;
 use kraftd_core::types::log_end::{LogEnd, QueriedPartition, Question};
 
-/// The first query to each replica.
-pub fn first_query(found: FoundPartition<'_>) -> QueriedPartition {
-    queried_partition(found, [Question::Details])
+/// The first query to each replica, which asks for the details of its log.
+pub fn first_query(partition: FoundPartition<'_>) -> QueriedPartition {
+    queried_partition(partition, [Question::Details])
 }
 
-/// The next query to each broker whose answer does not yet relate its log to all others. A broker
-/// without a `log` gets none.
+/// The follow-up query for each broker whose answers do not yet suffice to compare its log with all
+/// others. A broker for which `log_of` returns `None` gets no query.
 pub fn next_queries<'a>(
-    found: FoundPartition<'_>,
-    log: impl Fn(i32) -> Option<&'a LogEnd>,
+    partition: FoundPartition<'_>,
+    log_of: impl Fn(i32) -> Option<&'a LogEnd>,
 ) -> Vec<(i32, QueriedPartition)> {
-    let partition = found.state;
-    let replicas = partition.replicas().iter();
-    let logs = BTreeMap::from_iter(replicas.filter_map(|id| Some((*id, log(*id)?))));
+    let replicas = partition.state.replicas().iter();
+    let logs = BTreeMap::from_iter(replicas.filter_map(|id| Some((*id, log_of(*id)?))));
+
+    // Compare each log with each other one, and collect the questions that remain open.
     let mut questions = BTreeMap::<i32, Vec<Question>>::new();
     for (&rival, rival_log) in &logs {
         for (&choice, choice_log) in logs.iter().filter(|(id, _)| **id != rival) {
@@ -38,11 +39,11 @@ pub fn next_queries<'a>(
             }
         }
     }
-    let queries = questions.into_iter();
-    Vec::from_iter(queries.map(|(id, new)| {
-        (
-            id,
-            queried_partition(found, logs[&id].answered().chain(new)),
-        )
-    }))
+
+    // A query also repeats the questions that the broker has already answered.
+    let queries = questions.into_iter().map(|(id, new_questions)| {
+        let all_questions = logs[&id].answered().chain(new_questions);
+        (id, queried_partition(partition, all_questions))
+    });
+    queries.collect()
 }

@@ -1,10 +1,11 @@
-//! A temporary order of replicas, and the way back.
+//! The temporary replica order that makes the chosen replica win, and how to undo it.
 
 use kraftd_core::image::Partition;
 use kraftd_core::types::Uuid;
 
 use crate::facts::listed::PartitionName;
 
+/// The original and the temporary replica order of one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reorder {
     pub partition: PartitionName,
@@ -16,41 +17,47 @@ pub struct Reorder {
 }
 
 impl Reorder {
-    fn kept(&self, replicas: &[i32]) -> Vec<i32> {
-        let kept = replicas.iter().filter(|id| !self.removing.contains(id));
-        kept.copied().collect()
+    fn without_removing(&self, replicas: &[i32]) -> Vec<i32> {
+        let without_removing = replicas.iter().filter(|id| !self.removing.contains(id));
+        without_removing.copied().collect()
     }
 
-    /// Moves `first` to the front. The controller appends the replicas that a target lacks.
+    /// Sets the temporary order, with `first` at the front. The replicas that are being removed go
+    /// last, because the controller appends the replicas that a reassignment's target lacks.
     pub(super) fn with_first(mut self, first: i32) -> Self {
-        self.temporary = [self.kept(&self.original), self.removing.clone()].concat();
+        self.temporary = [self.without_removing(&self.original), self.removing.clone()].concat();
         self.temporary.sort_by_key(|id| *id != first);
         self
     }
 
-    /// The target that gives the temporary order. A target with all replicas leaves a running
-    /// reassignment as it is.
-    pub(super) fn forward(&self) -> Vec<i32> {
-        match self.removing.contains(&self.temporary[0]) {
-            true => self.temporary.clone(),
-            false => self.kept(&self.temporary),
+    /// The reassignment target that gives the temporary order.
+    pub(super) fn temporary_target(&self) -> Vec<i32> {
+        // A replica that is being removed can come first only if the target names it. A target with
+        // all replicas leaves a running reassignment as it is.
+        if self.removing.contains(&self.temporary[0]) {
+            self.temporary.clone()
+        } else {
+            self.without_removing(&self.temporary)
         }
     }
 
-    /// The target that gives the original order, before and after the end of a reassignment.
-    pub(super) fn back(&self) -> Vec<i32> {
-        self.kept(&self.original)
+    /// The reassignment target that restores the original order, whether or not a running
+    /// reassignment has ended meanwhile.
+    pub(super) fn original_target(&self) -> Vec<i32> {
+        self.without_removing(&self.original)
     }
 
-    /// Whether no other client has changed the temporary list.
-    pub(super) fn is_in_effect(&self, now: Partition<'_>) -> bool {
-        match now.removing() {
-            [] => now.replicas() == self.kept(&self.temporary),
-            removing => removing == self.removing && now.replicas() == self.temporary,
+    /// Whether the partition has the temporary order, which no other client has changed.
+    pub(super) fn is_in_effect(&self, partition: Partition<'_>) -> bool {
+        match partition.removing() {
+            [] => partition.replicas() == self.without_removing(&self.temporary),
+            removing => removing == self.removing && partition.replicas() == self.temporary,
         }
     }
 
-    pub(super) fn is_undone(&self, now: Partition<'_>) -> bool {
-        self.kept(now.replicas()) == self.back()
+    /// Whether the partition has its original order, apart from the replicas that are being
+    /// removed.
+    pub(super) fn is_undone(&self, partition: Partition<'_>) -> bool {
+        self.without_removing(partition.replicas()) == self.original_target()
     }
 }

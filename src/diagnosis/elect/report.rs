@@ -16,18 +16,22 @@ use super::steps::Restored;
 use crate::applications::CoordinatorTopic;
 use crate::json_stream::Json;
 
+/// The result of one run of `kraftd elect`.
 pub struct Report {
     pub cases: Vec<Case>,
     pub restored: Restored,
+    /// Whether the command ran with `--execute`.
     pub is_executed: bool,
+    /// The value of `--topic`.
     pub topic: Option<String>,
+    /// The value of `--partition`.
     pub partition: Option<i32>,
-    /// Of the saved lists.
+    /// The path of the file that keeps the original replica orders.
     pub file: String,
 }
 
 impl Obstacle {
-    const fn key(self) -> &'static str {
+    const fn json_value(self) -> &'static str {
         match self {
             Self::NoReplica => "no-replica",
             Self::Unanswered(_) => "unanswered",
@@ -43,6 +47,7 @@ impl Obstacle {
         }
     }
 
+    /// Explains the obstacle, and says what the operator can do about it.
     fn sentence(self) -> String {
         match self {
             Self::NoReplica => "No replica can lead. `kraftd status` shows the fixes.".to_owned(),
@@ -107,12 +112,12 @@ impl Obstacle {
 }
 
 impl Outcome {
-    const fn key(&self) -> &'static str {
+    const fn json_value(&self) -> &'static str {
         match self {
             Self::Worse(_) => "worse",
             Self::Refused(_) => "refused",
             Self::Changed => "changed",
-            Self::Skipped(obstacle) => obstacle.key(),
+            Self::Skipped(obstacle) => obstacle.json_value(),
             Self::Planned => "planned",
             Self::Led(_) => "online",
         }
@@ -125,6 +130,7 @@ impl Outcome {
         }
     }
 
+    /// Says what has gone wrong, or `None` if the election is planned or has succeeded.
     fn problem(&self) -> Option<String> {
         Some(match self {
             Self::Worse(id) => format!(
@@ -140,6 +146,7 @@ impl Outcome {
 }
 
 impl Replica {
+    /// Describes the replica's log, or says why it is unknown.
     fn sentence(&self) -> String {
         let state = match (&self.answer, self.phase) {
             (Some(Ok(Ok(log))), _) if self.can_lead => format!("has a log that {log}"),
@@ -163,27 +170,34 @@ impl Replica {
             (None, ReplicaPhase::Down(BrokerPhase::ShuttingDown)) => "is shutting down".into(),
             (None, _) => "is fenced".into(),
         };
-        let claim = match self.is_complete {
-            true => " It was in sync until the partition went offline.",
-            false => "",
+
+        let isr_remark = if self.was_in_sync {
+            " It was in sync until the partition went offline."
+        } else {
+            ""
         };
-        format!("Broker {} {state}.{claim}", self.broker)
+        format!("Broker {} {state}.{isr_remark}", self.broker)
     }
 }
 
 /// What the election of one broker does to the log of another one.
-struct Cost {
+struct ElectionCost {
     leader: i32,
     other: i32,
     damage: Damage,
 }
 
-impl Cost {
+impl ElectionCost {
     fn sentence(&self) -> String {
-        let (leader, other, damage) = (self.leader, self.other, &self.damage);
-        let drops = match damage.is_compared {
-            true => "erases the newest",
-            false => "may erase any of the",
+        let Self {
+            leader,
+            other,
+            damage,
+        } = self;
+        let drops = if damage.is_compared {
+            "erases the newest"
+        } else {
+            "may erase any of the"
         };
         let effects = [
             (&damage.dropped, drops, "has"),
@@ -192,18 +206,22 @@ impl Cost {
         ];
         let effects = effects.into_iter().filter(|(range, ..)| !range.is_empty());
         let effects = Vec::from_iter(effects.map(|(range, effect, verb)| {
-            let (first, last) = (range.start, range.end - 1);
-            let offsets = match first == last {
-                true => format!("offset {first}"),
-                false => format!("offsets {first} to {last}"),
+            let first = range.start;
+            let last = range.end - 1;
+            let offsets = if first == last {
+                format!("offset {first}")
+            } else {
+                format!("offsets {first} to {last}")
             };
             format!("{effect} messages that broker {other} {verb}, at {offsets}")
         }));
+
         let effects = match (effects.is_empty(), damage.is_compared) {
             (true, true) => format!("makes broker {other} reuse offsets"),
             (true, false) => format!("has no known cost for broker {other}"),
             (false, _) => effects.join(", and "),
         };
+
         let doubt = match (damage.is_compared, damage.dropped.is_empty()) {
             (true, _) => "",
             _ if damage.has_hole => " The log of the elected replica would have a hole.",
@@ -231,6 +249,7 @@ impl Cost {
 }
 
 impl Case {
+    /// Whether the chosen broker has not reported its log.
     fn is_guess(&self) -> bool {
         self.choice.is_some_and(|id| self.log_of(id).is_none())
     }
@@ -239,14 +258,18 @@ impl Case {
         CoordinatorTopic::named(&self.partition.topic)
     }
 
+    /// The first line about the partition: who leads or would be elected.
     fn headline(&self) -> String {
         let mut parts = vec![match (&self.outcome, self.choice) {
             (Outcome::Led(id) | Outcome::Worse(id), _) => format!("broker {id} leads"),
             (Outcome::Planned, Some(id)) => format!("elect broker {id}"),
             _ => "no election".to_owned(),
         }];
-        let guess = self.choice.filter(|_| self.is_guess());
-        parts.extend(guess.map(|id| format!("broker {id} is only a guess from the metadata")));
+        if let Some(id) = self.choice
+            && self.is_guess()
+        {
+            parts.push(format!("broker {id} is only a guess from the metadata"));
+        }
         parts.extend(
             self.recommended
                 .map(|id| format!("broker {id} is recommended, but not provably the best")),
@@ -254,15 +277,17 @@ impl Case {
         format!("{}: {}.", self.partition, parts.join("; "))
     }
 
+    /// Says which replica stayed in the ISR longest, and why it may still lack messages.
     fn isr_sentence(&self) -> String {
         let Some(longest) = self.longest_in_sync() else {
             return "The metadata log does not show which of the responding replicas stayed in sync \
                     longest: they left the ISR together, or before that log begins."
                 .to_owned();
         };
+
         let newer = self.replicas.iter().find(|other| {
             let logs = other.log().zip(longest.log());
-            logs.is_some_and(|(other, own)| other.seems_newer_than(own))
+            logs.is_some_and(|(other, longest)| other.seems_newer_than(longest))
         });
         let warning = match newer.map(|replica| replica.broker) {
             _ if longest.is_new || !longest.can_lead => {
@@ -271,7 +296,7 @@ impl Case {
             Some(id) => {
                 format!(" But it may have lost the end of its log: broker {id} has a newer log.")
             }
-            None if self.follows_doubtful_election => {
+            None if self.follows_lossy_election => {
                 " But it may lack older messages: the topic has had an election that may have lost \
                  some."
                     .to_owned()
@@ -282,39 +307,38 @@ impl Case {
         format!("Of the replicas that responded, broker {id} stayed in sync longest.{warning}")
     }
 
-    /// What helps to weigh the `costs`.
-    fn hints(&self, costs: &[Cost]) -> Vec<String> {
-        let isr = (!costs.is_empty()).then(|| self.isr_sentence());
-        let reason = self.recommended.map(|id| {
+    /// The sentences that help the operator to weigh the `costs`.
+    fn hints(&self, costs: &[ElectionCost]) -> Vec<String> {
+        let isr_hint = (!costs.is_empty()).then(|| self.isr_sentence());
+        let recommendation_hint = self.recommended.map(|id| {
             let mut damages = self
                 .replicas
                 .iter()
                 .filter_map(|other| self.damage(id, other.broker));
-            let erased = match damages.all(|damage| damage.dropped.is_empty()) {
-                true => "",
-                false => {
-                    " Electing it truncates messages that were probably never acknowledged with \
-                     acks=all: the leader of a newer epoch did not have them either."
-                }
+            let erased = if damages.all(|damage| damage.dropped.is_empty()) {
+                ""
+            } else {
+                " Electing it truncates messages that were probably never acknowledged with \
+                 acks=all: the leader of a newer epoch did not have them either."
             };
             format!("The log of broker {id} has the latest epoch.{erased}")
         });
-        isr.into_iter().chain(reason).collect()
+        isr_hint.into_iter().chain(recommendation_hint).collect()
     }
 
-    /// For each possible leader, what its election does to the other logs without a proof.
-    fn costs(&self) -> Vec<Cost> {
-        let is_open = matches!(
+    /// What electing a leader would do to the other logs, where it is not provably harmless. This
+    /// covers every possible leader while the operator has to choose, and else only the chosen one.
+    fn costs(&self) -> Vec<ElectionCost> {
+        let needs_operator_choice = matches!(
             self.outcome,
             Outcome::Skipped(Obstacle::Undecided | Obstacle::Unproven | Obstacle::Replaced(_))
         );
-        let leaders = self
-            .replicas
-            .iter()
-            .filter(|replica| replica.can_lead && (is_open || self.choice == Some(replica.broker)));
+        let leaders = self.replicas.iter().filter(|replica| {
+            replica.can_lead && (needs_operator_choice || self.choice == Some(replica.broker))
+        });
         let costs = leaders.flat_map(|leader| {
             self.replicas.iter().filter_map(|other| {
-                Some(Cost {
+                Some(ElectionCost {
                     leader: leader.broker,
                     other: other.broker,
                     damage: self.damage(leader.broker, other.broker)?,
@@ -324,18 +348,18 @@ impl Case {
         costs.collect()
     }
 
-    /// The replicas that the election overwrites unseen.
-    fn unseen(&self) -> impl Iterator<Item = i32> {
-        let planned = self.choice.filter(|_| self.outcome == Outcome::Planned);
-        let is_offered = self.outcome == Outcome::Skipped(Obstacle::Unproven);
-        let offered = self.recommended.filter(|_| is_offered);
-        let leader = self.outcome.leader().or(planned).or(offered);
-        let unseen = self
-            .replicas
+    /// The brokers whose old logs are unknown, and which the election overwrites all the same.
+    fn overwritten_unknown_logs(&self) -> impl Iterator<Item = i32> {
+        let leader = match self.outcome {
+            Outcome::Planned => self.choice,
+            Outcome::Skipped(Obstacle::Unproven) => self.recommended,
+            _ => self.outcome.leader(),
+        };
+        self.replicas
             .iter()
-            .filter(|it| it.log().is_none() || !it.can_lead);
-        let unseen = unseen.map(|it| it.broker);
-        unseen.filter(move |id| leader.is_some_and(|it| it != *id))
+            .filter(|replica| replica.log().is_none() || !replica.can_lead)
+            .map(|replica| replica.broker)
+            .filter(move |id| leader.is_some_and(|leader| leader != *id))
     }
 
     fn json(&self) -> Value {
@@ -343,12 +367,13 @@ impl Case {
             json!({
                 "broker": replica.broker,
                 "canLead": replica.can_lead,
-                "startOffset": replica.log().map(|it| it.start),
-                "endOffset": replica.log().map(|it| it.end),
+                "startOffset": replica.log().map(|log| log.start),
+                "endOffset": replica.log().map(|log| log.end),
                 "lastEpoch": replica.log().and_then(LogEnd::last_epoch),
                 "text": replica.sentence(),
             })
         });
+
         let costs = self.costs();
         let mut hints = self.hints(&costs);
         hints.extend(self.guards.iter().map(|guard| guard.sentence()));
@@ -356,17 +381,18 @@ impl Case {
             self.coordinator_topic()
                 .map(CoordinatorTopic::election_risk),
         );
+
         json!({
             "partition": self.partition.to_string(),
             "replicas": Value::from_iter(replicas),
             "choice": self.choice,
             "guess": self.is_guess(),
-            "costs": Value::from_iter(costs.iter().map(Cost::json)),
+            "costs": Value::from_iter(costs.iter().map(ElectionCost::json)),
             "longestInSync": self.longest_in_sync().map(|replica| replica.broker),
             "recommended": self.recommended,
             "hints": hints,
-            "unseen": Value::from_iter(self.unseen()),
-            "outcome": self.outcome.key(),
+            "unseen": Value::from_iter(self.overwritten_unknown_logs()),
+            "outcome": self.outcome.json_value(),
             "problem": self.outcome.problem(),
             "leader": self.outcome.leader(),
         })
@@ -374,20 +400,25 @@ impl Case {
 }
 
 impl Report {
-    /// Whether nothing is left to do.
+    /// Whether every partition has a good leader, and every replica order is restored.
     pub fn is_done(&self) -> bool {
-        let mut outcomes = self.cases.iter().map(|it| &it.outcome);
-        self.restored.pending.is_empty() && outcomes.all(|it| matches!(it, Outcome::Led(_)))
+        let mut outcomes = self.cases.iter().map(|case| &case.outcome);
+        self.restored.pending.is_empty()
+            && outcomes.all(|outcome| matches!(outcome, Outcome::Led(_)))
     }
 
-    fn count_of(&self, fits: fn(&Outcome) -> bool) -> usize {
-        self.cases.iter().filter(|it| fits(&it.outcome)).count()
+    fn count_outcomes(&self, predicate: fn(&Outcome) -> bool) -> usize {
+        self.cases
+            .iter()
+            .filter(|case| predicate(&case.outcome))
+            .count()
     }
 
     fn summary(&self) -> String {
-        let all = count(self.cases.len(), "offline partition");
-        let led = self.count_of(|it| it.leader().is_some());
-        let planned = number(self.count_of(|it| *it == Outcome::Planned));
+        let offline = count(self.cases.len(), "offline partition");
+        let online = self.count_outcomes(|outcome| outcome.leader().is_some());
+        let planned = number(self.count_outcomes(|outcome| *outcome == Outcome::Planned));
+
         match (self.cases.len(), &self.topic) {
             (0, None) => "Every partition has a leader.".to_owned(),
             (0, Some(topic)) => match self.partition {
@@ -395,53 +426,75 @@ impl Report {
                 None => format!("Every partition of {topic} has a leader."),
             },
             _ if self.is_executed => {
-                let verb = form(if led == 0 { self.cases.len() } else { led }, "has", "have");
-                format!("{} of {all} {verb} a leader now.", number(led))
+                let verb = form(
+                    if online == 0 {
+                        self.cases.len()
+                    } else {
+                        online
+                    },
+                    "has",
+                    "have",
+                );
+                format!("{} of {offline} {verb} a leader now.", number(online))
             }
-            _ => format!("{planned} of {all} can get a leader with --execute."),
+            _ => format!("{planned} of {offline} can get a leader with --execute."),
         }
     }
 
+    /// The report as text: the summary, the details of the partitions, and then the warnings.
     pub fn lines(&self, lists_all: bool) -> Vec<String> {
         let mut lines = vec![self.summary()];
+
+        // The partitions with a problem come first, because only a few may be shown.
         let mut cases = Vec::from_iter(&self.cases);
-        cases.sort_by_key(|it| it.outcome >= Outcome::Planned);
+        cases.sort_by_key(|case| case.outcome >= Outcome::Planned);
         let shown = if lists_all { usize::MAX } else { EXAMPLES_MAX };
         for case in cases.iter().take(shown) {
             lines.push(case.headline());
             let replicas = case.replicas.iter();
-            lines.extend(replicas.map(|it| format!("  {}", it.sentence())));
+            lines.extend(replicas.map(|replica| format!("  {}", replica.sentence())));
             let costs = case.costs();
-            let sentences = costs.iter().map(Cost::sentence).chain(case.hints(&costs));
+            let sentences = costs
+                .iter()
+                .map(ElectionCost::sentence)
+                .chain(case.hints(&costs));
             lines.extend(sentences.map(|sentence| format!("  {sentence}")));
         }
         if cases.len() > shown {
             lines.push(format!("These are the first {shown}; --all lists all."));
         }
-        let (mut groups, mut unseen) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
+
+        // The rest of the report covers all partitions, also those that are not shown above.
+        let mut partitions_by_outcome = BTreeMap::<_, Vec<_>>::new();
+        let mut unknown_log_counts = BTreeMap::new();
         for case in cases {
-            groups
+            partitions_by_outcome
                 .entry(&case.outcome)
                 .or_default()
                 .push(&case.partition);
-            for id in case.unseen() {
-                *unseen.entry(id).or_insert(0) += 1;
+            for id in case.overwritten_unknown_logs() {
+                *unknown_log_counts.entry(id).or_insert(0) += 1;
             }
         }
-        lines.extend(unseen.into_iter().map(|(id, partitions)| {
+        lines.extend(unknown_log_counts.into_iter().map(|(id, partitions)| {
             format!(
                 "The old logs of broker {id} are unknown for {}. After the election, messages \
                  that only those logs have are lost, even if their brokers return.",
                 count(partitions, "partition")
             )
         }));
-        lines.extend(groups.into_iter().filter_map(|(outcome, names)| {
-            let problem = outcome.problem()?;
-            Some(format!("{}: {problem}", examples(&names, names.len())))
-        }));
+        lines.extend(
+            partitions_by_outcome
+                .into_iter()
+                .filter_map(|(outcome, names)| {
+                    let problem = outcome.problem()?;
+                    Some(format!("{}: {problem}", examples(&names, names.len())))
+                }),
+        );
+
         lines.extend(self.guard_lines());
-        lines.extend(self.application_lines());
-        lines.extend(self.list_lines());
+        lines.extend(self.coordinator_topic_lines());
+        lines.extend(self.restore_lines());
         lines
     }
 
@@ -461,8 +514,9 @@ impl Report {
         lines.collect()
     }
 
-    /// A warning for each topic of the coordinators, also if none of its partitions is listed.
-    fn application_lines(&self) -> Vec<String> {
+    /// A warning for each affected internal topic of a coordinator, even if none of its partitions
+    /// is shown.
+    fn coordinator_topic_lines(&self) -> Vec<String> {
         let mut partitions = BTreeMap::<_, Vec<_>>::new();
         for case in &self.cases {
             if let Some(topic) = case.coordinator_topic() {
@@ -477,28 +531,32 @@ impl Report {
         lines.collect()
     }
 
-    fn list_lines(&self) -> Vec<String> {
-        let (it, mut lines) = (&self.restored, Vec::new());
+    /// Says which replica orders were restored, and which were not.
+    fn restore_lines(&self) -> Vec<String> {
+        let restored = &self.restored;
+        let mut lines = Vec::new();
         let lists = |number| count(number, "replica list");
-        if it.count > 0 {
-            lines.push(format!("Restored the order of {}.", lists(it.count)));
+        if restored.count > 0 {
+            lines.push(format!("Restored the order of {}.", lists(restored.count)));
         }
-        if !it.foreign.is_empty() {
-            let names = examples(&it.foreign, it.foreign.len());
+        if !restored.foreign.is_empty() {
+            let names = examples(&restored.foreign, restored.foreign.len());
             lines.push(format!(
                 "Not restored, because another client has changed the replicas: {names}."
             ));
         }
-        if !it.pending.is_empty() {
+
+        if !restored.pending.is_empty() {
             lines.push(format!(
                 "{} has the original order of {}. Restore it with --execute, or delete the file \
                  to keep the present order.",
                 self.file,
-                lists(it.pending.len())
+                lists(restored.pending.len())
             ));
         }
         lines.extend(
-            it.refusal
+            restored
+                .refusal
                 .iter()
                 .map(|why| format!("  The controller has refused: {why}")),
         );
@@ -510,8 +568,8 @@ impl Report {
         let pending = restored
             .pending
             .iter()
-            .map(|list| list.partition.to_string());
-        let short = json!({
+            .map(|reorder| reorder.partition.to_string());
+        let short_values = json!({
             "summary": self.summary(),
             "executed": self.is_executed,
             "partitions": null,
@@ -521,7 +579,7 @@ impl Report {
             "refusal": restored.refusal,
         });
         Json::with(
-            short,
+            short_values,
             [("partitions", Json::array(self.cases.iter().map(Case::json)))],
         )
     }
