@@ -1,4 +1,4 @@
-//! The sizes of the partitions, and the space that the brokers have for a plan.
+//! The sizes of the partitions, and the disk space that the brokers have for a plan.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,18 +6,20 @@ use kraftd_common::directory::Directory;
 use kraftd_core::image::{FoundPartition, Image, PartitionKey};
 use kraftd_core::types::PartitionId;
 
-/// In bytes. Empty if no broker has answered.
+/// What the brokers have reported about their log directories. Empty if no broker has answered.
 #[derive(Debug, Default)]
 pub struct Space {
-    /// Of the largest replica.
+    /// The size in bytes of the largest replica of each partition.
     sizes: BTreeMap<PartitionKey, i64>,
-    /// What each broker can take before `status` warns.
-    spare: BTreeMap<i32, i64>,
-    /// The brokers with directories that count as one volume. Equal disks look the same.
-    guessed: BTreeSet<i32>,
+    /// The bytes that each broker can receive before `kraftd status` warns of its disk usage.
+    spare_by_broker: BTreeMap<i32, i64>,
+    /// The brokers with log directories that seem to share a volume. That is a guess, because two
+    /// equal disks look the same.
+    with_shared_volume: BTreeSet<i32>,
 }
 
 impl Space {
+    /// Records the log directories of one broker. `warn_percent` is the disk usage to stay below.
     pub fn add(
         &mut self,
         image: &Image,
@@ -25,16 +27,21 @@ impl Space {
         directories: &[Directory],
         warn_percent: i64,
     ) {
-        let directories = Vec::from_iter(directories.iter().filter(|known| !known.is_offline));
-        let mut least = i64::MAX;
+        let directories =
+            Vec::from_iter(directories.iter().filter(|directory| !directory.is_offline));
+        let mut least_spare = i64::MAX;
         for directory in &directories {
-            let sharing = directories
+            // Directories on one volume divide its free space among them.
+            let on_same_volume = directories
                 .iter()
                 .filter(|other| other.shares_volume(directory));
-            let sharing = sharing.count();
-            self.guessed.extend((sharing > 1).then_some(broker));
+            let sharing_count = on_same_volume.count();
+            if sharing_count > 1 {
+                self.with_shared_volume.insert(broker);
+            }
             let reserve = directory.total / 100 * (100 - warn_percent);
-            least = least.min((directory.free - reserve).max(0) / sharing as i64);
+            least_spare = least_spare.min((directory.free - reserve).max(0) / sharing_count as i64);
+
             for (name, replicas) in &directory.topics {
                 let Some(topic) = image.topic_by_name(name) else {
                     continue;
@@ -48,24 +55,27 @@ impl Space {
                 }
             }
         }
+
         // A broker spreads new replicas over its directories by count, so the fullest one decides.
-        self.spare
-            .insert(broker, least.saturating_mul(directories.len() as i64));
+        self.spare_by_broker
+            .insert(broker, least_spare.saturating_mul(directories.len() as i64));
     }
 
+    /// Whether the broker's spare space rests on the guess that its directories share a volume.
     pub fn is_guessed(&self, broker: i32) -> bool {
-        self.guessed.contains(&broker)
+        self.with_shared_volume.contains(&broker)
     }
 
+    /// Whether any broker has reported its log directories.
     pub fn is_known(&self) -> bool {
-        !self.spare.is_empty()
+        !self.spare_by_broker.is_empty()
     }
 
-    pub fn size(&self, found: FoundPartition<'_>) -> Option<i64> {
-        self.sizes.get(&found.key()).copied()
+    pub fn size(&self, partition: FoundPartition<'_>) -> Option<i64> {
+        self.sizes.get(&partition.key()).copied()
     }
 
     pub fn spare(&self, broker: i32) -> Option<i64> {
-        self.spare.get(&broker).copied()
+        self.spare_by_broker.get(&broker).copied()
     }
 }

@@ -1,296 +1,505 @@
-//! Evens out each topic among plans with the same number of copies: load belongs to topics.
+//! Spreads each topic evenly over the brokers, without copying more replicas than the plan already
+//! does. Equal totals are not enough, because the topics differ in their traffic.
 //!
-//! Two brokers exchange replicas if that lowers the sum of the squares of all topics' counts on all
-//! brokers. One of the replicas is a copy. The other one is a copy, too, or takes the place of the
-//! first, which then stays at home.
+//! The measure of unevenness is the sum of the squares of each topic's replica count on each
+//! broker. Two searches lower it:
 //!
-//! Longer chains of moves are the negative cycles of a minimum-cost flow. A plan without one is the
-//! best. The search for them is slow, so only small plans get that far.
+//! 1. *Exchanges.* Two brokers swap one replica each. One of the two is a *copy*: a replica
+//!    that the plan puts on a new broker. Either the other one is a copy too, or it is copied
+//!    instead of the first, which then stays on its original broker.
+//! 2. *Cycles.* Longer chains of moves are the negative cycles of a minimum-cost flow. A
+//!    plan without such a cycle is optimal. This search is slow, so it runs only for small plans.
+//!
+//! Brokers and partitions are indexes into the lists of a [`Placement`].
 
 use std::iter::successors;
-use std::mem::replace;
 
 use kraftd_core::types::SplitMix;
 use smallvec::SmallVec;
 
-use super::placement::Placement;
+use super::placement::{Placement, ReplicaMove};
 
-/// The exchanges that one round tries, and all rounds. A large plan ends before the best result.
-const ROUND_TRIES: usize = 2_000_000;
-const TRIES_MAX: usize = 3 * ROUND_TRIES;
-/// With more partitions, most tries miss the processor's cache.
-const ROWS_FOR_ONE_ROUND: usize = 300_000;
-/// The edges that the search for cycles visits, and the share of them that one pass may take.
-const EDGES_MAX: usize = 40_000_000;
+/// About this many exchanges are tried in one round.
+const TRIES_PER_ROUND: usize = 2_000_000;
+/// No round starts after this many tries. So a large plan ends before it is optimal.
+const TRIES_MAX: usize = 3 * TRIES_PER_ROUND;
+/// A plan with more partitions gets only one round, because most of its tries miss the CPU cache.
+const PARTITIONS_FOR_MORE_ROUNDS_MAX: usize = 300_000;
+
+/// The search for cycles visits at most this many edges of its graph.
+const EDGE_VISITS_MAX: usize = 40_000_000;
+/// The search for cycles starts only if it can afford this many passes over all edges.
 const PASSES_MIN: usize = 40;
-/// The totals of the brokers count first, then the copies, then the topics.
-const TOTAL_COST: i64 = 1 << 36;
+/// The cost of uneven replica totals of the brokers. It outweighs all other costs.
+const BROKER_TOTAL_COST: i64 = 1 << 36;
+/// The cost of copying one replica. It outweighs an uneven topic, whose weight is 1.
 const COPY_COST: i64 = 1 << 24;
 
-/// The brokers of a row before the plan.
-pub(super) type Homes<'a> = &'a dyn Fn(usize) -> SmallVec<[usize; 4]>;
+/// Returns the brokers that have a partition's replicas before the plan.
+pub(super) type OriginalReplicas<'a> = &'a dyn Fn(usize) -> SmallVec<[usize; 4]>;
 
-struct Search<'a> {
-    placement: &'a mut Placement,
-    homes: Homes<'a>,
-    /// Of each row.
-    topics: Vec<u32>,
-    /// Of each topic, by broker.
-    counts: Vec<Vec<(u32, i32)>>,
-    /// For each broker, the rows that it keeps and those that it gets. Entries may be outdated.
-    rows: Vec<[Vec<u32>; 2]>,
-    random: SplitMix,
-    tries: usize,
-}
-
-/// With `is_balance`, the plan may also move other replicas instead. Otherwise a copy may go to a
-/// broker with fewer replicas in all.
-pub(super) fn even_topics(placement: &mut Placement, homes: Homes<'_>, is_balance: bool) {
-    if !placement.rows.iter().any(|it| it.is_changed) {
+/// Spreads the topics of a placement that already reaches its goal.
+///
+/// With `is_balance`, the plan may move other replicas than those that it has chosen so far.
+/// Otherwise only its copies get new targets, and a copy may also go to a broker with fewer
+/// replicas without an exchange.
+pub(super) fn even_topics(
+    placement: &mut Placement,
+    original_replicas: OriginalReplicas<'_>,
+    is_balance: bool,
+) {
+    if !placement
+        .assignments
+        .iter()
+        .any(|assignment| assignment.is_changed)
+    {
         return;
     }
-    let mut search = Search::new(placement, homes, is_balance);
-    let is_huge = search.topics.len() > ROWS_FOR_ONE_ROUND;
-    while search.tries < TRIES_MAX && search.round(is_balance) && !is_huge {}
-    let replicas = search.placement.rows.iter().map(|it| it.replicas.len());
-    let edges = replicas.sum::<usize>() * search.rows.len();
-    let mut passes = EDGES_MAX / edges.max(1);
-    if passes >= PASSES_MIN {
-        while search
-            .chain(is_balance, &mut passes)
-            .is_some_and(|it| search.apply_all(&it))
-        {}
+    let mut search = SpreadSearch::new(placement, original_replicas, is_balance);
+
+    let is_huge = search.topic_of_partition.len() > PARTITIONS_FOR_MORE_ROUNDS_MAX;
+    while search.tries < TRIES_MAX {
+        let has_improved = search.run_exchange_round();
+        if !has_improved || is_huge {
+            break;
+        }
+    }
+
+    // Each replica has an edge to each broker.
+    let assignments = search.placement.assignments.iter();
+    let replica_count: usize = assignments
+        .map(|assignment| assignment.replicas.len())
+        .sum();
+    let edge_count = replica_count * search.placement.brokers.len();
+    let mut passes_left = EDGE_VISITS_MAX / edge_count.max(1);
+    if passes_left < PASSES_MIN {
+        return;
+    }
+    while let Some(moves) = search.find_improving_cycle(&mut passes_left) {
+        if !search.apply_all_or_none(&moves) {
+            break;
+        }
     }
 }
 
-/// A row, and the brokers that lose and get its replica.
-type Move = (usize, usize, usize);
+/// Whether a broker has a replica before the plan, or gets it through the plan.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ReplicaKind {
+    Original,
+    Copy,
+}
 
-/// Bellman and Ford's search. The nodes are each topic on each broker, the brokers, and their sum.
-struct Paths {
+/// The partitions of which one broker can give its replica away in an exchange. An entry stays
+/// after its replica has moved on, so each use must check it.
+#[derive(Clone, Default)]
+struct Exchangeable {
+    originals: Vec<u32>,
+    copies: Vec<u32>,
+}
+
+impl Exchangeable {
+    fn of_kind(&self, kind: ReplicaKind) -> &[u32] {
+        match kind {
+            ReplicaKind::Original => &self.originals,
+            ReplicaKind::Copy => &self.copies,
+        }
+    }
+}
+
+/// The state of the Bellman-Ford algorithm, which finds a cycle with a negative cost.
+struct BellmanFord {
+    /// The cost of the cheapest known path to each vertex.
     costs: Vec<i64>,
-    /// The preceding node, and the move on the way.
-    steps: Vec<Option<(usize, Option<Move>)>>,
+    /// The last edge of that path, for each vertex.
+    last_edges: Vec<Option<Edge>>,
+    /// Whether the current pass has found a cheaper path.
     has_changed: bool,
 }
 
-impl Paths {
-    fn relax(&mut self, from: usize, to: usize, cost: i64, step: Option<Move>) {
-        if self.costs[from] + cost < self.costs[to] {
-            (self.costs[to], self.steps[to]) = (self.costs[from] + cost, Some((from, step)));
+/// An edge that leads to a vertex of the graph.
+#[derive(Clone, Copy)]
+struct Edge {
+    source: usize,
+    /// The move for which the edge stands. The other edges only account for changed counts.
+    replica_move: Option<ReplicaMove>,
+}
+
+impl BellmanFord {
+    /// Takes the edge from `source` to `target` if it gives a cheaper path to `target`.
+    fn relax(
+        &mut self,
+        source: usize,
+        target: usize,
+        cost: i64,
+        replica_move: Option<ReplicaMove>,
+    ) {
+        if self.costs[source] + cost < self.costs[target] {
+            self.costs[target] = self.costs[source] + cost;
+            self.last_edges[target] = Some(Edge {
+                source,
+                replica_move,
+            });
             self.has_changed = true;
         }
     }
 
-    fn cycle(&self) -> Option<Vec<Move>> {
-        let mut walks = vec![usize::MAX; self.steps.len()];
-        let back = |node: &usize| self.steps[*node].map(|it| it.0);
-        let start = (0..walks.len()).find_map(|walk| {
-            let mut end = walk;
-            while walks[end] == usize::MAX {
-                walks[end] = walk;
-                end = back(&end)?;
+    /// The moves on a cycle among the last edges, if there is one. Such a cycle has a negative
+    /// cost.
+    fn moves_of_cycle(&self) -> Option<Vec<ReplicaMove>> {
+        const UNVISITED: usize = usize::MAX;
+        let predecessor = |vertex: &usize| self.last_edges[*vertex].map(|edge| edge.source);
+
+        // Walk backwards from each vertex, and mark the way with the vertex at which the walk
+        // began.
+        let mut visited_from = vec![UNVISITED; self.last_edges.len()];
+        let on_cycle = (0..visited_from.len()).find_map(|start| {
+            let mut vertex = start;
+            while visited_from[vertex] == UNVISITED {
+                visited_from[vertex] = start;
+                vertex = predecessor(&vertex)?;
             }
-            // The walk may have met an earlier one instead of itself.
-            (walks[end] == walk).then_some(end)
+            // The walk may have met an earlier walk instead of itself.
+            (visited_from[vertex] == start).then_some(vertex)
         })?;
-        let rest = successors(back(&start), back).take_while(|it| *it != start);
-        let nodes = rest.chain([start]);
-        Some(nodes.filter_map(|it| self.steps[it]?.1).collect())
+
+        let others = successors(predecessor(&on_cycle), predecessor)
+            .take_while(|vertex| *vertex != on_cycle);
+        let cycle = others.chain([on_cycle]);
+        Some(
+            cycle
+                .filter_map(|vertex| self.last_edges[vertex]?.replica_move)
+                .collect(),
+        )
     }
 }
 
-impl<'a> Search<'a> {
-    fn new(placement: &'a mut Placement, homes: Homes<'a>, is_balance: bool) -> Self {
-        let (mut topics, mut counts) = (Vec::new(), Vec::new());
-        let mut rows = vec![[Vec::new(), Vec::new()]; placement.nodes.len()];
-        for of_topic in placement.rows.chunk_by(|_, next| !next.begins_topic) {
+/// The search for moves that spread the topics more evenly.
+struct SpreadSearch<'a> {
+    placement: &'a mut Placement,
+    original_replicas: OriginalReplicas<'a>,
+    /// Whether the goal is a balance, in which any replica may move.
+    is_balance: bool,
+    /// For each partition, the index of its topic in `topic_counts`.
+    topic_of_partition: Vec<u32>,
+    /// For each topic, pairs of a broker and the topic's replica count on it, sorted by broker.
+    topic_counts: Vec<Vec<(u32, i32)>>,
+    /// For each broker, the replicas that it can exchange.
+    exchangeable: Vec<Exchangeable>,
+    random: SplitMix,
+    /// The number of moves and exchanges that all rounds have tried so far.
+    tries: usize,
+}
+
+impl<'a> SpreadSearch<'a> {
+    fn new(
+        placement: &'a mut Placement,
+        original_replicas: OriginalReplicas<'a>,
+        is_balance: bool,
+    ) -> Self {
+        let mut topic_of_partition = Vec::new();
+        let mut topic_counts = Vec::new();
+        let mut exchangeable = vec![Exchangeable::default(); placement.brokers.len()];
+
+        for topic in placement.assignments.chunk_by(|_, next| !next.begins_topic) {
+            // This list has a broker once for each of its replicas of the topic.
             let mut brokers = Vec::new();
-            for row in of_topic {
-                let old = row.is_changed.then(|| homes(topics.len()));
-                for &at in &row.replicas {
-                    let is_copy = old.as_ref().is_some_and(|it| !it.contains(&at));
-                    if is_copy || (is_balance && !row.is_fixed) {
-                        rows[at][usize::from(is_copy)].push(topics.len() as u32);
+            for assignment in topic {
+                let partition = topic_of_partition.len();
+                let original = assignment.is_changed.then(|| original_replicas(partition));
+                for &broker in &assignment.replicas {
+                    let is_copy = original
+                        .as_ref()
+                        .is_some_and(|replicas| !replicas.contains(&broker));
+                    if is_copy {
+                        exchangeable[broker].copies.push(partition as u32);
+                    } else if is_balance && !assignment.is_fixed {
+                        exchangeable[broker].originals.push(partition as u32);
                     }
-                    brokers.push(at as u32);
+                    brokers.push(broker as u32);
                 }
-                topics.push(counts.len() as u32);
+                topic_of_partition.push(topic_counts.len() as u32);
             }
+
             brokers.sort_unstable();
-            let runs = brokers.chunk_by(|a, b| a == b);
-            counts.push(runs.map(|it| (it[0], it.len() as i32)).collect());
+            let runs = brokers.chunk_by(|broker, next| broker == next);
+            topic_counts.push(runs.map(|run| (run[0], run.len() as i32)).collect());
         }
+
         let mut random = SplitMix::new(1);
-        rows.iter_mut().flatten().for_each(|it| random.shuffle(it));
+        for of_broker in &mut exchangeable {
+            random.shuffle(&mut of_broker.originals);
+            random.shuffle(&mut of_broker.copies);
+        }
         Self {
             placement,
-            homes,
-            topics,
-            counts,
-            rows,
+            original_replicas,
+            is_balance,
+            topic_of_partition,
+            topic_counts,
+            exchangeable,
             random,
             tries: 0,
         }
     }
 
-    fn count(&self, row: usize, broker: usize) -> i32 {
-        self.count_of(self.topics[row] as usize, broker)
+    fn topic_of(&self, partition: usize) -> usize {
+        self.topic_of_partition[partition] as usize
     }
 
-    fn count_of(&self, topic: usize, broker: usize) -> i32 {
-        let counts = &self.counts[topic];
-        let found = counts.binary_search_by_key(&(broker as u32), |it| it.0);
-        found.map_or(0, |at| counts[at].1)
+    /// The number of replicas that the topic has on the broker.
+    fn replica_count(&self, topic: usize, broker: usize) -> i32 {
+        let counts = &self.topic_counts[topic];
+        let position = counts.binary_search_by_key(&(broker as u32), |(broker, _)| *broker);
+        position.map_or(0, |position| counts[position].1)
     }
 
-    /// Half of what a move takes from the sum of the squares.
-    fn gain(&self, row: usize, from: usize, to: usize) -> i32 {
-        self.count(row, from) - self.count(row, to) - 1
+    /// How much a move evens out its topic: half of what it takes from the sum of the squares.
+    fn gain(
+        &self,
+        ReplicaMove {
+            partition,
+            from,
+            to,
+        }: ReplicaMove,
+    ) -> i32 {
+        let topic = self.topic_of(partition);
+        self.replica_count(topic, from) - self.replica_count(topic, to) - 1
     }
 
-    fn can_move(&self, row: usize, from: usize, to: usize) -> bool {
-        let replicas = &self.placement.rows[row].replicas;
-        let target = &self.placement.nodes[to];
-        let is_free =
-            target.is_usable && target.fits(&self.placement.rows[row]) && !replicas.contains(&to);
-        is_free && replicas.contains(&from) && self.placement.keeps_spread(row, from, to)
+    fn is_possible(&self, replica_move: ReplicaMove) -> bool {
+        let assignment = &self.placement.assignments[replica_move.partition];
+        let target = &self.placement.brokers[replica_move.to];
+        target.is_usable
+            && target.has_space_for(assignment)
+            && !assignment.replicas.contains(&replica_move.to)
+            && assignment.replicas.contains(&replica_move.from)
+            && self.placement.keeps_rack_spread(replica_move)
     }
 
-    fn apply(&mut self, row: usize, from: usize, to: usize) {
-        self.placement.replace(row, from, to);
-        let counts = &mut self.counts[self.topics[row] as usize];
-        for (broker, step) in [(from as u32, -1), (to as u32, 1)] {
-            match counts.binary_search_by_key(&broker, |it| it.0) {
-                Ok(at) => counts[at].1 += step,
-                Err(at) => counts.insert(at, (broker, step)),
+    /// Applies a move to the placement, and updates the counts and lists of the search.
+    fn apply(&mut self, replica_move: ReplicaMove) {
+        let ReplicaMove {
+            partition,
+            from,
+            to,
+        } = replica_move;
+        self.placement.move_replica(replica_move);
+
+        let topic = self.topic_of(partition);
+        let counts = &mut self.topic_counts[topic];
+        for (broker, delta) in [(from as u32, -1), (to as u32, 1)] {
+            match counts.binary_search_by_key(&broker, |(broker, _)| *broker) {
+                Ok(position) => counts[position].1 += delta,
+                Err(position) => counts.insert(position, (broker, delta)),
             }
         }
-        let is_copy = !(self.homes)(row).contains(&to);
-        self.rows[to][usize::from(is_copy)].push(row as u32);
+
+        if (self.original_replicas)(partition).contains(&to) {
+            self.exchangeable[to].originals.push(partition as u32);
+        } else {
+            self.exchangeable[to].copies.push(partition as u32);
+        }
     }
 
-    /// Moves that together improve the plan.
-    fn chain(&self, is_balance: bool, passes: &mut usize) -> Option<Vec<Move>> {
-        let (brokers, rows) = (self.rows.len(), self.placement.rows.iter().enumerate());
-        let (first, sum) = (
-            self.counts.len() * brokers,
-            (self.counts.len() + 1) * brokers,
-        );
-        let mut paths = Paths {
-            costs: vec![0; sum + 1],
-            steps: vec![None; sum + 1],
+    /// Finds moves that together improve the plan. Each pass over the edges takes one from
+    /// `passes_left`. Returns `None` if the plan is optimal, or if no pass is left.
+    fn find_improving_cycle(&self, passes_left: &mut usize) -> Option<Vec<ReplicaMove>> {
+        // The graph has a vertex for each topic on each broker, one for each broker, and one for
+        // the whole cluster.
+        let broker_count = self.placement.brokers.len();
+        let topic_count = self.topic_counts.len();
+        let topic_vertex = |topic: usize, broker: usize| topic * broker_count + broker;
+        let broker_vertex = |broker: usize| topic_count * broker_count + broker;
+        let cluster_vertex = (topic_count + 1) * broker_count;
+        let mut paths = BellmanFord {
+            costs: vec![0; cluster_vertex + 1],
+            last_edges: vec![None; cluster_vertex + 1],
             has_changed: true,
         };
-        while replace(&mut paths.has_changed, false) {
-            *passes = passes.checked_sub(1)?;
-            for (at, node) in self.placement.nodes.iter().enumerate() {
-                let total = 2 * node.replicas as i64;
-                paths.relax(first + at, sum, TOTAL_COST * (total + 1), None);
-                paths.relax(sum, first + at, TOTAL_COST * (1 - total), None);
-                for topic in 0..self.counts.len() {
-                    let count = 2 * i64::from(self.count_of(topic, at));
-                    paths.relax(topic * brokers + at, first + at, count + 1, None);
-                    paths.relax(first + at, topic * brokers + at, 1 - count, None);
+
+        while paths.has_changed {
+            paths.has_changed = false;
+            *passes_left = passes_left.checked_sub(1)?;
+
+            // These edges change a count n. Its square changes by 1 + 2n with one replica more, and
+            // by 1 - 2n with one fewer.
+            for (broker, planned) in self.placement.brokers.iter().enumerate() {
+                let vertex = broker_vertex(broker);
+                let total = planned.replica_count as i64;
+                paths.relax(
+                    vertex,
+                    cluster_vertex,
+                    BROKER_TOTAL_COST * (1 + 2 * total),
+                    None,
+                );
+                paths.relax(
+                    cluster_vertex,
+                    vertex,
+                    BROKER_TOTAL_COST * (1 - 2 * total),
+                    None,
+                );
+                for topic in 0..topic_count {
+                    let count = i64::from(self.replica_count(topic, broker));
+                    paths.relax(topic_vertex(topic, broker), vertex, 1 + 2 * count, None);
+                    paths.relax(vertex, topic_vertex(topic, broker), 1 - 2 * count, None);
                 }
             }
-            for (row, it) in rows.clone().filter(|it| !it.1.is_fixed) {
-                let (homes, base) = ((self.homes)(row), self.topics[row] as usize * brokers);
-                let cost = |at: usize| COPY_COST * i64::from(!homes.contains(&at));
-                for &from in it.replicas.iter().filter(|at| is_balance || cost(**at) > 0) {
-                    for to in (0..brokers).filter(|to| self.can_move(row, from, *to)) {
-                        let cost = cost(to) - cost(from);
-                        paths.relax(base + from, base + to, cost, Some((row, from, to)));
+
+            // These edges move a replica. A move back to an original broker saves a copy.
+            for (partition, assignment) in self.placement.assignments.iter().enumerate() {
+                if assignment.is_fixed {
+                    continue;
+                }
+                let original = (self.original_replicas)(partition);
+                let topic = self.topic_of(partition);
+                let copy_cost = |broker: usize| COPY_COST * i64::from(!original.contains(&broker));
+                let may_move = |broker: &&usize| self.is_balance || !original.contains(broker);
+                for &from in assignment.replicas.iter().filter(may_move) {
+                    for to in 0..broker_count {
+                        let replica_move = ReplicaMove {
+                            partition,
+                            from,
+                            to,
+                        };
+                        if self.is_possible(replica_move) {
+                            let cost = copy_cost(to) - copy_cost(from);
+                            let source = topic_vertex(topic, from);
+                            paths.relax(source, topic_vertex(topic, to), cost, Some(replica_move));
+                        }
                     }
                 }
             }
-            if let Some(moves) = paths.cycle() {
+
+            if let Some(moves) = paths.moves_of_cycle() {
                 return Some(moves);
             }
         }
         None
     }
 
-    /// All or none: two moves of one row can together break the rule of the racks.
-    fn apply_all(&mut self, moves: &[Move]) -> bool {
-        let Some((&(row, from, to), rest)) = moves.split_first() else {
+    /// Applies all moves and returns `true`, or applies none. Moves that are each possible can fail
+    /// together: two moves of one partition can worsen its spread over racks.
+    fn apply_all_or_none(&mut self, moves: &[ReplicaMove]) -> bool {
+        let Some((&first, rest)) = moves.split_first() else {
             return true;
         };
-        if !self.can_move(row, from, to) {
+        if !self.is_possible(first) {
             return false;
         }
-        self.apply(row, from, to);
-        let is_done = self.apply_all(rest);
-        if !is_done {
-            self.apply(row, to, from);
+
+        self.apply(first);
+        let is_rest_applied = self.apply_all_or_none(rest);
+        if !is_rest_applied {
+            self.apply(first.reversed());
         }
-        is_done
+        is_rest_applied
     }
 
-    /// Returns whether it has improved the plan.
-    fn round(&mut self, is_balance: bool) -> bool {
-        let copies = self.rows.iter().enumerate();
-        let copies = copies.flat_map(|(at, it)| it[1].iter().map(move |row| (*row as usize, at)));
-        let copies = Vec::from_iter(copies);
-        let (share, brokers) = (2 + ROUND_TRIES / copies.len().max(1), self.rows.len());
+    /// Looks for an exchange for each copy in the plan. Returns whether it has improved the plan.
+    fn run_exchange_round(&mut self) -> bool {
+        let mut copies = Vec::new();
+        for (broker, of_broker) in self.exchangeable.iter().enumerate() {
+            copies.extend(
+                of_broker
+                    .copies
+                    .iter()
+                    .map(|partition| (*partition as usize, broker)),
+            );
+        }
+
+        let tries_per_copy = 2 + TRIES_PER_ROUND / copies.len().max(1);
         let mut has_improved = false;
-        for (row, from) in copies {
-            let end = self.tries + share;
-            let homes = if is_balance {
-                (self.homes)(row)
-            } else {
-                SmallVec::new()
-            };
-            let first = self.random.below(brokers as u64) as usize;
-            let others = (0..brokers).map(|at| ((first + at) % brokers, true));
-            let others = others.take(if self.count(row, from) > 1 {
-                brokers
-            } else {
-                0
-            });
-            let mut targets = others.chain(homes.into_iter().map(|at| (at, false)));
-            has_improved |= targets.any(|(to, with_copy)| {
-                // The homes get a part of the tries in any case.
-                let end = if with_copy {
-                    end
-                } else {
-                    self.tries + share / 2
-                };
-                self.tries < end && self.improve((row, from, to), with_copy, end, !is_balance)
-            });
+        for (partition, broker) in copies {
+            has_improved |= self.improve_copy(partition, broker, tries_per_copy);
         }
         has_improved
     }
 
-    /// Tries a move alone, and with the partners on its target until the tries reach `end`.
-    fn improve(
+    /// Looks for a better broker for the copy of `partition` on the broker `from`, with about
+    /// `try_budget` tries. Returns whether it has moved the copy.
+    fn improve_copy(&mut self, partition: usize, from: usize, try_budget: usize) -> bool {
+        let broker_count = self.placement.brokers.len();
+        let first_target = self.random.below(broker_count as u64) as usize;
+
+        // Exchange it with a copy on another broker. That can even out its topic only if the
+        // present broker has further replicas of the topic.
+        if self.replica_count(self.topic_of(partition), from) > 1 {
+            let tries_end = self.tries + try_budget;
+            for to in (0..broker_count).map(|step| (first_target + step) % broker_count) {
+                let replica_move = ReplicaMove {
+                    partition,
+                    from,
+                    to,
+                };
+                if self.tries < tries_end
+                    && self.try_exchange(replica_move, ReplicaKind::Copy, tries_end)
+                {
+                    return true;
+                }
+            }
+        }
+
+        // Or return it to an original broker, which gives away another replica instead. Each of
+        // those brokers gets some tries, even if the budget is spent.
+        if self.is_balance {
+            for to in (self.original_replicas)(partition) {
+                let tries_end = self.tries + try_budget / 2;
+                let replica_move = ReplicaMove {
+                    partition,
+                    from,
+                    to,
+                };
+                if self.try_exchange(replica_move, ReplicaKind::Original, tries_end) {
+                    return true;
+                }
+            }
+        }
+        false
+    }
+
+    /// Tries a move, alone or in exchange for a replica of `partner_kind` on its target. Gives up
+    /// when the count of tries reaches `tries_end`. Returns whether it has applied the move.
+    fn try_exchange(
         &mut self,
-        (row, from, to): (usize, usize, usize),
-        with_copy: bool,
-        end: usize,
-        may_shift: bool,
+        replica_move: ReplicaMove,
+        partner_kind: ReplicaKind,
+        tries_end: usize,
     ) -> bool {
+        let ReplicaMove {
+            partition,
+            from,
+            to,
+        } = replica_move;
         self.tries += 1;
-        let gain = self.gain(row, from, to);
-        if (with_copy && gain <= 0) || !self.can_move(row, from, to) {
+        let gain = self.gain(replica_move);
+        if (partner_kind == ReplicaKind::Copy && gain <= 0) || !self.is_possible(replica_move) {
             return false;
         }
-        let nodes = &self.placement.nodes;
-        if may_shift && nodes[to].replicas < nodes[from].replicas {
-            self.apply(row, from, to);
+
+        // Outside a balance, a move to an emptier broker needs nothing in return.
+        let brokers = &self.placement.brokers;
+        if !self.is_balance && brokers[to].replica_count < brokers[from].replica_count {
+            self.apply(replica_move);
             return true;
         }
-        let size = self.rows[to][usize::from(with_copy)].len();
-        let first = self.random.below(size.max(1) as u64) as usize;
-        for step in 0..size.min(1 + end.saturating_sub(self.tries)) {
+
+        // A partner of the same topic would leave all counts as they are.
+        let partner_count = self.exchangeable[to].of_kind(partner_kind).len();
+        let first_partner = self.random.below(partner_count.max(1) as u64) as usize;
+        for step in 0..partner_count.min(1 + tries_end.saturating_sub(self.tries)) {
             self.tries += 1;
-            let other = self.rows[to][usize::from(with_copy)][(first + step) % size] as usize;
-            if self.topics[other] != self.topics[row]
-                && gain + self.gain(other, to, from) > 0
-                && self.can_move(other, to, from)
+            let partners = self.exchangeable[to].of_kind(partner_kind);
+            let return_move = ReplicaMove {
+                partition: partners[(first_partner + step) % partner_count] as usize,
+                from: to,
+                to: from,
+            };
+            if self.topic_of(return_move.partition) != self.topic_of(partition)
+                && gain + self.gain(return_move) > 0
+                && self.is_possible(return_move)
             {
-                self.apply(row, from, to);
-                self.apply(other, to, from);
+                self.apply(replica_move);
+                self.apply(return_move);
                 return true;
             }
         }
