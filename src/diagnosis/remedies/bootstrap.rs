@@ -1,4 +1,4 @@
-//! The address and the login in a printed command.
+//! The bootstrap address and the client config file in a command that kraftd prints.
 
 use kraftd_core::controller::safeguards::SafeguardPolicy;
 use kraftd_core::image::Image;
@@ -8,24 +8,25 @@ use kraftd_core::types::SecurityProtocol;
 use kraftd_core::types::features::METADATA_VERSION;
 use kraftd_core::types::shell::CommandLine;
 
-/// metadata.version 4.2-IV0.
+/// The feature level of `metadata.version` 4.2-IV0.
 const KAFKA_4_2: i16 = 28;
 const PLAINTEXT: i16 = SecurityProtocol::Plaintext.id();
 
-/// A file with which kraftd has connected.
+/// A config file with which kraftd has connected to the cluster.
 #[derive(Clone, Debug)]
 pub struct Login {
     pub file: String,
     pub protocol: SecurityProtocol,
-    /// Kafka's tools cannot log in with a `server.properties`.
+    /// Whether the file is a node's `server.properties`, with which Kafka's tools cannot connect.
     pub is_of_node: bool,
 }
 
 impl Login {
-    /// In place of a file that only the user knows.
+    /// The placeholder in a command for a client config file that only the user knows.
     pub const UNKNOWN_FILE: &str = "CLIENT_PROPERTIES";
 
-    fn file_for_kafka(&self) -> Option<&str> {
+    /// The file to pass to Kafka's tools, or `None` if they need none.
+    fn file_for_kafka_tools(&self) -> Option<&str> {
         let file = if self.is_of_node {
             Self::UNKNOWN_FILE
         } else {
@@ -38,7 +39,7 @@ impl Login {
 /// How the user has reached the cluster. Printed commands connect in the same way.
 #[derive(Debug)]
 pub struct Connection {
-    /// The options and values of kraftd's command line that name the cluster.
+    /// The options on kraftd's command line that name the cluster, with their values.
     pub options: Vec<String>,
     /// The value of `--bootstrap-server`.
     pub brokers: Option<String>,
@@ -54,39 +55,45 @@ impl Connection {
         controller_login: None,
     };
 
-    /// An address of the brokers, and the file that the address needs.
-    fn to_brokers(&self, image: Option<&Image>) -> (String, Option<&str>) {
-        let login = self.broker_login.as_ref();
-        let own_file = login.and_then(Login::file_for_kafka);
+    /// A broker address for a command, and the client config file that this address needs.
+    fn broker_address_and_config(&self, image: Option<&Image>) -> (String, Option<&str>) {
+        let config = self.broker_login.as_ref();
+        let user_file = config.and_then(Login::file_for_kafka_tools);
         if let Some(address) = &self.brokers {
-            return (address.clone(), own_file);
+            return (address.clone(), user_file);
         }
-        let own = login.map_or(PLAINTEXT, |it| it.protocol.id());
-        let brokers = image.into_iter().flat_map(|it| it.brokers().values());
+
+        // Prefer a listener with the user's protocol, then one for clients, then one that needs no
+        // credentials.
+        let user_protocol = config.map_or(PLAINTEXT, |config| config.protocol.id());
+        let brokers = image.into_iter().flat_map(|image| image.brokers().values());
         let sick = image.map(SafeguardPolicy::sick_brokers).unwrap_or_default();
         let endpoints = brokers
-            .filter(|it| it.is_active() && !sick.contains(it.id.0))
-            .flat_map(|it| &it.endpoints);
-        let best = endpoints.min_by_key(|one| {
+            .filter(|broker| broker.is_active() && !sick.contains(broker.id.0))
+            .flat_map(|broker| &broker.endpoints);
+        let best = endpoints.min_by_key(|endpoint| {
             (
-                one.security_protocol != own,
-                is_for_brokers(one),
-                is_secure(one),
+                endpoint.security_protocol != user_protocol,
+                seems_inter_broker(endpoint),
+                is_secure(endpoint),
             )
         });
         let Some(best) = best else {
-            return ("HOST:PORT".to_owned(), own_file);
+            return ("HOST:PORT".to_owned(), user_file);
         };
-        let file = match best.security_protocol == own {
-            true => own_file,
-            false => is_secure(best).then_some(Login::UNKNOWN_FILE),
+
+        let file = if best.security_protocol == user_protocol {
+            user_file
+        } else {
+            is_secure(best).then_some(Login::UNKNOWN_FILE)
         };
         (Replica::address(&best.host, best.port), file)
     }
 }
 
-/// The metadata does not say which listener the followers use, but its name often does.
-fn is_for_brokers(endpoint: &Endpoint) -> bool {
+/// Whether an endpoint is probably the inter-broker listener. The metadata does not say that, but
+/// the listener's name often does.
+fn seems_inter_broker(endpoint: &Endpoint) -> bool {
     let name = endpoint.name.to_uppercase();
     ["REPL", "INTER", "BROKER", "PEER"]
         .iter()
@@ -97,33 +104,35 @@ const fn is_secure(endpoint: &Endpoint) -> bool {
     endpoint.security_protocol != PLAINTEXT
 }
 
-/// Where commands find the cluster.
+/// How a printed command names the cluster to connect to.
 #[derive(Clone, Copy, Debug)]
 pub enum Bootstrap<'a> {
-    /// In the shell's variable `BOOTSTRAP`.
+    /// The command takes the address from the shell variable `BOOTSTRAP`.
     Variable,
-    /// The same, with the file in `COMMAND_CONFIG` if that variable is set.
+    /// The command takes the address from `BOOTSTRAP`, and the client config file from
+    /// `COMMAND_CONFIG` if that variable is set.
     VariableWithLogin,
-    /// Where the user has, or else at an active broker of this metadata.
+    /// The command has the address that the user gave, or else that of an active broker in the
+    /// image.
     In(Option<&'a Image>, &'a Connection),
 }
 
 impl<'a> Bootstrap<'a> {
-    /// For a reader of the page or the API.
+    /// The bootstrap for a reader of the status page or the API, whose own connection is unknown.
     pub const fn of(image: &'a Image) -> Self {
         Self::In(Some(image), Connection::UNKNOWN)
     }
 
-    /// For a script that runs later.
+    /// The bootstrap for a script that runs later, and so takes the address from a variable.
     pub fn of_script(image: &Image) -> Self {
-        match image
+        let mut endpoints = image
             .brokers()
             .values()
-            .flat_map(|it| &it.endpoints)
-            .any(is_secure)
-        {
-            true => Self::VariableWithLogin,
-            false => Self::Variable,
+            .flat_map(|broker| &broker.endpoints);
+        if endpoints.any(is_secure) {
+            Self::VariableWithLogin
+        } else {
+            Self::Variable
         }
     }
 
@@ -135,76 +144,86 @@ impl<'a> Bootstrap<'a> {
     }
 
     /// The start of a command that connects to a broker.
-    pub(super) fn at_brokers(self, start: &'static str) -> CommandLine {
+    pub(super) fn at_brokers(self, program: &'static str) -> CommandLine {
         const OPTION: &str = "--bootstrap-server";
-        let (tool, config) = (CommandLine::new(start), self.config_option(start));
+        let tool = CommandLine::new(program);
+        let config_option = self.config_option(program);
         match self {
             Self::Variable => tool.variable(OPTION, "BOOTSTRAP"),
             Self::VariableWithLogin => Self::Variable
-                .at_brokers(start)
-                .variable_if_set(config, "COMMAND_CONFIG"),
-            Self::In(_, it) if is_own(start) && !it.options.is_empty() => tool.args(&it.options),
+                .at_brokers(program)
+                .variable_if_set(config_option, "COMMAND_CONFIG"),
+            Self::In(_, connection) if is_kraftd(program) && !connection.options.is_empty() => {
+                tool.args(&connection.options)
+            }
             Self::In(image, connection) => {
-                let (address, file) = connection.to_brokers(image);
-                tool.option(OPTION, address).option_if(config, file)
+                let (address, file) = connection.broker_address_and_config(image);
+                tool.option(OPTION, address).option_if(config_option, file)
             }
         }
     }
 
     /// The start of a command that connects to a controller.
-    pub(super) fn at_controller(self, start: &'static str, address: &str) -> CommandLine {
+    pub(super) fn at_controller(self, program: &'static str, address: &str) -> CommandLine {
+        // Unlike Kafka's tools, kraftd can also connect with a `server.properties`.
         let file = match &self.connection().controller_login {
-            Some(login) if is_own(start) => Some(&*login.file),
+            Some(config) if is_kraftd(program) => Some(&*config.file),
             _ => self.controller_file(),
         };
-        let tool = CommandLine::new(start).option("--bootstrap-controller", address);
-        tool.option_if(self.config_option(start), file)
+        let tool = CommandLine::new(program).option("--bootstrap-controller", address);
+        tool.option_if(self.config_option(program), file)
     }
 
     /// The start of a command that connects to the active controller.
-    pub(super) fn at_quorum(self, start: &'static str) -> CommandLine {
+    pub(super) fn at_quorum(self, program: &'static str) -> CommandLine {
         const OPTION: &str = "--bootstrap-controller";
         let Self::In(image, connection) = self else {
-            let tool = CommandLine::new(start).variable(OPTION, "CONTROLLERS");
-            return tool.variable_if_set(self.config_option(start), "CONTROLLER_CONFIG");
+            let tool = CommandLine::new(program).variable(OPTION, "CONTROLLERS");
+            return tool.variable_if_set(self.config_option(program), "CONTROLLER_CONFIG");
         };
+
         let given = connection
             .options
             .iter()
-            .skip_while(|it| *it != OPTION)
+            .skip_while(|option| *option != OPTION)
             .nth(1);
-        let controllers = image.into_iter().flat_map(|it| it.controllers().values());
-        let endpoints = controllers.filter_map(|it| it.endpoints.first());
-        let known = Vec::from_iter(endpoints.map(|it| Replica::address(&it.host, it.port)));
+        let controllers = image
+            .into_iter()
+            .flat_map(|image| image.controllers().values());
+        let endpoints = controllers.filter_map(|controller| controller.endpoints.first());
+        let registered = Vec::from_iter(
+            endpoints.map(|endpoint| Replica::address(&endpoint.host, endpoint.port)),
+        );
         match given {
-            Some(address) => self.at_controller(start, address),
-            None if known.is_empty() => self.at_controller(start, "HOST:PORT"),
-            None => self.at_controller(start, &known.join(",")),
+            Some(address) => self.at_controller(program, address),
+            None if registered.is_empty() => self.at_controller(program, "HOST:PORT"),
+            None => self.at_controller(program, &registered.join(",")),
         }
     }
 
-    /// Two tools have `--command-config` only from Kafka 4.2 on, which deprecates their old option.
-    fn config_option(self, start: &str) -> &'static str {
-        let level = match self {
+    /// The option with which `program` takes a client config file. Two of Kafka's tools have
+    /// `--command-config` only since Kafka 4.2, which deprecates their old option.
+    fn config_option(self, program: &str) -> &'static str {
+        let metadata_version = match self {
             Self::In(Some(image), _) => image.features().level(METADATA_VERSION),
             _ => 0,
         };
-        match start {
-            "kafka-leader-election.sh" if level < KAFKA_4_2 => "--admin.config",
+        match program {
+            "kafka-leader-election.sh" if metadata_version < KAFKA_4_2 => "--admin.config",
             "kafka-cluster.sh unregister" => "-c",
             _ => "--command-config",
         }
     }
 
-    /// The file that Kafka's tools need at a controller.
+    /// The client config file that Kafka's tools need to connect to a controller.
     pub(super) fn controller_file(self) -> Option<&'a str> {
         self.connection()
             .controller_login
             .as_ref()?
-            .file_for_kafka()
+            .file_for_kafka_tools()
     }
 }
 
-fn is_own(start: &str) -> bool {
-    start.starts_with("kraftd ")
+fn is_kraftd(program: &str) -> bool {
+    program.starts_with("kraftd ")
 }

@@ -1,4 +1,4 @@
-//! Which replica of a partition without a leader the controller elects, and which one seems best.
+//! For an offline partition: which replica the controller would elect, and which one seems best.
 
 use kraftd_core::controller::partitions::election::Election;
 use kraftd_core::controller::partitions::partition_change::Change;
@@ -11,69 +11,79 @@ use kraftd_core::types::{Note, NoteKind};
 use crate::facts::isr_order::IsrOrder;
 use crate::facts::subject::Subject;
 
-/// No minimum is reached, so the eligible replicas stay as they are.
-pub(crate) fn change<'a>(rules: Rules<'a>, found: FoundPartition<'a>) -> Change<'a> {
-    Change::new(rules, found, usize::MAX)
+/// Starts a change of the partition that only serves to predict an election. Its min ISR can never
+/// be reached, so the eligible leader replicas stay as they are.
+pub(crate) fn change<'a>(rules: Rules<'a>, partition: FoundPartition<'a>) -> Change<'a> {
+    Change::new(rules, partition, usize::MAX)
 }
 
-/// The leader by Kafka's rules.
+/// The broker that the controller would elect as a new leader with this change, if any.
 pub(crate) fn elected(change: Change<'_>, election: Election) -> Option<i32> {
     match change.election(election).ungated_record()?.record {
-        Record::PartitionChange(it) if it.leader >= 0 => Some(it.leader),
+        Record::PartitionChange(record) if record.leader >= 0 => Some(record.leader),
         _ => None,
     }
 }
 
-/// Whether a reassignment adds the replica, or no leader has filled its directory.
-pub(crate) fn is_new(image: &Image, found: FoundPartition<'_>, id: i32) -> bool {
-    found.state.adding().contains(&id) || image.is_blank(found, id)
+/// Whether the replica may be empty: a reassignment adds it, or no leader has filled its directory.
+pub(crate) fn is_new(image: &Image, partition: FoundPartition<'_>, id: i32) -> bool {
+    partition.state.adding().contains(&id) || image.is_blank(partition, id)
 }
 
-/// The one of `replicas` that has left the ISR last. A lost tail does not show in the metadata.
+/// Guesses from the metadata which of `replicas` has the best log: the one that left the ISR last.
+/// It is only a guess, because the metadata does not show whether a log has lost its end.
 pub(crate) fn guess(
     subject: &Subject<'_>,
-    found: FoundPartition<'_>,
+    partition: FoundPartition<'_>,
     replicas: impl Iterator<Item = i32>,
 ) -> Option<i32> {
-    let order = subject
+    let isr_order = subject
         .timeline
-        .last_in_sync((found.topic.id(), found.index.0))
+        .last_in_sync((partition.topic.id(), partition.index.0))
         .map_or(&[][..], IsrOrder::brokers);
     replicas.min_by_key(|id| {
-        (
-            subject.image().is_blank(found, *id),
-            order.iter().position(|it| it == id).unwrap_or(usize::MAX),
-            found.state.adding().contains(id),
-        )
+        let is_blank = subject.image().is_blank(partition, *id);
+        let isr_rank = isr_order
+            .iter()
+            .position(|broker| broker == id)
+            .unwrap_or(usize::MAX);
+        (is_blank, isr_rank, partition.state.adding().contains(id))
     })
 }
 
-/// What the replicas have answered to the controller, if this partition is the example of a note.
+/// What the replicas have reported to the controller about their logs, as a clause. The controller
+/// publishes that only for one example partition in each note of this `kind`.
 pub(crate) fn numbers<'a>(
     subject: &Subject<'a>,
-    found: FoundPartition<'_>,
+    partition: FoundPartition<'_>,
     kind: NoteKind,
 ) -> Option<&'a str> {
-    subject.notes(kind).find_map(|noted| match &noted.note {
-        Note::Comparison {
-            topic,
-            index,
-            numbers,
-            ..
-        } if topic == found.topic.name() && *index == found.index => Some(&**numbers),
-        _ => None,
-    })
+    subject
+        .notes(kind)
+        .find_map(|broker_note| match &broker_note.note {
+            Note::Comparison {
+                topic,
+                index,
+                numbers,
+                ..
+            } if topic == partition.topic.name() && *index == partition.index => Some(&**numbers),
+            _ => None,
+        })
 }
 
-/// Whether the controller compares the replicas of the partition, and then elects by itself.
-pub(crate) fn is_compared(subject: &Subject<'_>, found: FoundPartition<'_>) -> bool {
-    let (image, rules) = (subject.image(), subject.rules());
+/// Whether the controller is comparing the partition's replicas, and will then elect by itself.
+pub(crate) fn is_compared(subject: &Subject<'_>, partition: FoundPartition<'_>) -> bool {
+    let image = subject.image();
+    let rules = subject.rules();
+
+    // A note names a broker and only one example partition. So it also counts for each other
+    // partition that the controller can give a leader.
     let mut notes = subject.notes(NoteKind::Comparing);
-    found.state.leader() < 0
-        && notes.any(|it| {
-            elected(change(rules, found), Election::Online).is_some()
-                || (rules.image.may_lead(found.state, it.broker.0)
-                    && allows_unclean(image)(found.topic.config()))
-                || numbers(subject, found, NoteKind::Comparing).is_some()
+    partition.state.leader() < 0
+        && notes.any(|note| {
+            elected(change(rules, partition), Election::Online).is_some()
+                || (rules.image.may_lead(partition.state, note.broker.0)
+                    && allows_unclean(image)(partition.topic.config()))
+                || numbers(subject, partition, NoteKind::Comparing).is_some()
         })
 }

@@ -1,4 +1,4 @@
-//! Remedies as command lines of Kafka's tools. An error is why a tool cannot express a value.
+//! Turns remedies into command lines for Kafka's tools and for kraftd.
 
 use std::fmt::Write as _;
 
@@ -15,40 +15,42 @@ use serde_json::{Value, json};
 use super::{Action, Bootstrap, Remedy};
 use crate::facts::listed::PartitionName;
 
+/// The error says why Kafka's tools cannot express a name or a value.
 type Result<T> = std::result::Result<T, &'static str>;
 
-const UNSUPPORTED: &str = "Kafka's tools cannot express this name";
+const UNSUPPORTED_NAME: &str = "Kafka's tools cannot express this name";
 const CANCEL_FILE: &str = "kraftd-cancel.json";
 const PLAN_FILE: &str = "kraftd-plan.json";
-const REASSIGN: &str = "kafka-reassign-partitions.sh";
-const CONFIGS: &str = "kafka-configs.sh";
-const ELECT: &str = "kafka-leader-election.sh";
+const REASSIGN_TOOL: &str = "kafka-reassign-partitions.sh";
+const CONFIGS_TOOL: &str = "kafka-configs.sh";
+const ELECTION_TOOL: &str = "kafka-leader-election.sh";
 
-/// The commands of remedies, for a POSIX shell.
-pub fn commands(remedies: &[Remedy], at: Bootstrap<'_>) -> impl Iterator<Item = String> {
+/// The command lines of the remedies, for a POSIX shell. It skips those that no tool can express.
+pub fn commands(remedies: &[Remedy], bootstrap: Bootstrap<'_>) -> impl Iterator<Item = String> {
     let lines = remedies
         .iter()
-        .flat_map(move |it| it.commands(at))
+        .flat_map(move |remedy| remedy.commands(bootstrap))
         .flatten();
-    lines.map(|it| it.to_string())
+    lines.map(|line| line.to_string())
 }
 
-/// Whether the tools pass the value unchanged: they trim it, split at `=` and drop brackets.
+/// Whether Kafka's tools pass this config value on unchanged. They trim a value, split it at `=`,
+/// and drop brackets.
 pub fn is_plain(value: &str) -> bool {
     let is_trimmed = !value.is_empty() && value.trim() == value;
     is_trimmed && !value.contains(['=', '[', ']']) && OneLine(value).to_string() == value
 }
 
 impl Remedy {
-    /// The command of a remedy for one partition.
-    pub fn command(&self, at: Bootstrap<'_>) -> Option<String> {
-        let commands = self.commands(at).ok()?;
+    /// The commands of the remedy as one line, joined by `&&`. `None` if it has no command.
+    pub fn command(&self, bootstrap: Bootstrap<'_>) -> Option<String> {
+        let commands = self.commands(bootstrap).ok()?;
         let commands = Vec::from_iter(commands.iter().map(CommandLine::to_string));
         (!commands.is_empty()).then(|| commands.join(" && "))
     }
 
-    /// None for an action that no tool does.
-    pub fn commands(&self, at: Bootstrap<'_>) -> Result<Vec<CommandLine>> {
+    /// The commands that carry out the remedy. The list is empty for an action that no tool does.
+    pub fn commands(&self, bootstrap: Bootstrap<'_>) -> Result<Vec<CommandLine>> {
         Ok(vec![match &self.action {
             Action::StartBroker(_)
             | Action::StopBroker(_)
@@ -57,26 +59,39 @@ impl Remedy {
             | Action::AwaitComparison
             | Action::Inspect(_) => return Ok(Vec::new()),
             Action::Drain(id) => {
-                let plan = at.tool("kraftd plan", &[])?.option("--drain", id);
-                return Ok(vec![plan.into_file(PLAN_FILE), at.execute()?]);
+                let plan = bootstrap
+                    .broker_command("kraftd plan", &[])?
+                    .option("--drain", id);
+                return Ok(vec![plan.into_file(PLAN_FILE), bootstrap.execute_plan()?]);
             }
-            Action::Abandon(it, replicas) => {
-                let file = CommandLine::write_file(PLAN_FILE, &plan([(it, replicas)]));
-                // An election does not complete the reassignment; the next change does.
-                let (execute, elect) = (at.execute()?, at.elect_unclean(it)?);
-                return Ok(vec![file, execute, elect, at.execute()?]);
+            Action::Abandon(partition, replicas) => {
+                let file =
+                    CommandLine::write_file(PLAN_FILE, &reassignment_json([(partition, replicas)]));
+                let execute = bootstrap.execute_plan()?;
+                let elect = bootstrap.elect_unclean(partition)?;
+
+                // An election does not complete the reassignment. Only the next change does, so the
+                // plan is executed twice.
+                return Ok(vec![file, execute, elect, bootstrap.execute_plan()?]);
             }
-            Action::CompareReplicas => at.tool("kraftd elect", &[])?,
-            Action::ElectUnclean(it, _) => at.elect_best(it)?,
-            Action::ElectPreferred => at.tool(
-                ELECT,
+            Action::CompareReplicas => bootstrap.broker_command("kraftd elect", &[])?,
+            Action::ElectUnclean(partition, _) => bootstrap.elect_best(partition)?,
+            Action::ElectPreferred => bootstrap.broker_command(
+                ELECTION_TOOL,
                 &["--election-type", "preferred", "--all-topic-partitions"],
             )?,
-            Action::CancelReassignments(moves) => return at.cancel(moves),
-            Action::ThrottleReassignments(moves, rate) => {
-                let targets = moves.iter().map(|(name, replicas)| (name, replicas));
-                let file = CommandLine::write_file(PLAN_FILE, &plan(targets));
-                return Ok(vec![file, at.execute()?.option("--throttle", rate)]);
+            Action::CancelReassignments(reassignments) => {
+                return bootstrap.cancel_reassignments(reassignments);
+            }
+            Action::ThrottleReassignments(reassignments, rate) => {
+                let targets = reassignments
+                    .iter()
+                    .map(|(name, replicas)| (name, replicas));
+                let file = CommandLine::write_file(PLAN_FILE, &reassignment_json(targets));
+                return Ok(vec![
+                    file,
+                    bootstrap.execute_plan()?.option("--throttle", rate),
+                ]);
             }
             Action::CreateTopic {
                 name,
@@ -84,86 +99,99 @@ impl Remedy {
                 replicas,
                 assignment,
                 configs,
-            } => at.create_topic(name, *partitions, *replicas, assignment.as_deref(), configs)?,
+            } => bootstrap.create_topic(
+                name,
+                *partitions,
+                *replicas,
+                assignment.as_deref(),
+                configs,
+            )?,
             Action::SetConfig(resource, key, value) => {
-                at.add_configs(&of_config(resource)?, &[(key.clone(), value.clone())])?
+                bootstrap.add_configs(&config_entity(resource)?, &[(key.clone(), value.clone())])?
             }
             Action::SetConfigs(resource, configs) => {
-                at.add_configs(&of_config(resource)?, configs)?
+                bootstrap.add_configs(&config_entity(resource)?, configs)?
             }
             Action::DeleteConfigs(resource, keys) => {
-                at.delete_configs(&of_config(resource)?, keys)?
+                bootstrap.delete_configs(&config_entity(resource)?, keys)?
             }
             Action::SetQuota(entity, key, Some(value)) => {
-                at.add_configs(&of_quota(entity)?, &[(key.clone(), value.clone())])?
+                bootstrap.add_configs(&quota_entities(entity)?, &[(key.clone(), value.clone())])?
             }
             Action::SetQuota(entity, key, None) => {
-                at.delete_configs(&of_quota(entity)?, std::slice::from_ref(key))?
+                bootstrap.delete_configs(&quota_entities(entity)?, std::slice::from_ref(key))?
             }
-            Action::AddAcl(acl) => at.acl(&["--add"], acl)?,
-            Action::RemoveAcl(acl) => at.acl(&["--remove", "--force"], acl)?,
-            Action::UnregisterBroker(id) => at
-                .tool("kafka-cluster.sh unregister", &[])?
+            Action::AddAcl(acl) => bootstrap.change_acl(&["--add"], acl)?,
+            Action::RemoveAcl(acl) => bootstrap.change_acl(&["--remove", "--force"], acl)?,
+            Action::UnregisterBroker(id) => bootstrap
+                .broker_command("kafka-cluster.sh unregister", &[])?
                 .option("--id", id),
-            Action::UpgradeFeature(name, level) => at
-                .tool("kafka-features.sh", &["upgrade"])?
+            Action::UpgradeFeature(name, level) => bootstrap
+                .broker_command("kafka-features.sh", &["upgrade"])?
                 .option("--feature", format!("{name}={level}")),
             Action::KeepHistory(choice) => {
                 CommandLine::new("kraftd start SERVER_PROPERTIES").option("--keep-history", choice)
             }
-            Action::CompareControllers(address) => at.at_controller("kraftd quorum", address),
-            Action::UnregisterController(address, id) => at
+            Action::CompareControllers(address) => {
+                bootstrap.at_controller("kraftd quorum", address)
+            }
+            Action::UnregisterController(address, id) => bootstrap
                 .at_controller("kafka-cluster.sh unregister-controller", address)
                 .option("--id", id),
             Action::ReplaceVoter(address, old) => {
-                return Ok(replace_voter_commands(address, at.controller_file(), *old).into());
+                return Ok(
+                    replace_voter_commands(address, bootstrap.controller_file(), *old).into(),
+                );
             }
         }])
     }
 }
 
-/// The file of `kafka-reassign-partitions.sh`.
-fn plan<'a>(moves: impl IntoIterator<Item = (&'a PartitionName, &'a Vec<i32>)>) -> String {
-    let moves = moves.into_iter().map(
-        |(it, replicas)| json!({"topic": *it.topic, "partition": it.index, "replicas": replicas}),
-    );
-    json!({"version": 1, "partitions": Value::from_iter(moves)}).to_string()
+/// The content of the JSON file that `kafka-reassign-partitions.sh` reads.
+fn reassignment_json<'a>(
+    targets: impl IntoIterator<Item = (&'a PartitionName, &'a Vec<i32>)>,
+) -> String {
+    let partitions = targets.into_iter().map(|(name, replicas)| {
+json!({"topic": *name.topic, "partition": name.index, "replicas": replicas})
+});
+    json!({"version": 1, "partitions": Value::from_iter(partitions)}).to_string()
 }
 
-/// The type of an entity for `kafka-configs.sh`, and its name; `None` is the default of all.
+/// An entity type of `kafka-configs.sh`, and the entity's name. `None` means `--entity-default`.
 type Entity<'a> = (&'static str, Option<&'a str>);
 
-fn of_config(resource: &ConfigResource) -> Result<[Entity<'_>; 1]> {
+fn config_entity(resource: &ConfigResource) -> Result<[Entity<'_>; 1]> {
     let kind = match resource.kind {
         configs::TOPIC => "topics",
         configs::BROKER => "brokers",
         configs::CLIENT_METRICS => "client-metrics",
         configs::GROUP => "groups",
-        _ => return Err(UNSUPPORTED),
+        _ => return Err(UNSUPPORTED_NAME),
     };
-    Ok([(kind, Some(&*resource.name).filter(|it| !it.is_empty()))])
+    Ok([(kind, Some(&*resource.name).filter(|name| !name.is_empty()))])
 }
 
-fn of_quota(entity: &QuotaEntity) -> Result<Vec<Entity<'_>>> {
+fn quota_entities(entity: &QuotaEntity) -> Result<Vec<Entity<'_>>> {
     let parts = entity
         .iter()
         .map(|(kind, name)| match (&**kind, name.as_deref()) {
             // The tool reads an empty name as the default.
-            (_, Some("")) => Err(UNSUPPORTED),
+            (_, Some("")) => Err(UNSUPPORTED_NAME),
             ("user", name) => Ok(("users", name)),
             ("client-id", name) => Ok(("clients", name)),
             ("ip", name) => Ok(("ips", name)),
-            _ => Err(UNSUPPORTED),
+            _ => Err(UNSUPPORTED_NAME),
         });
     parts.collect()
 }
 
 impl Bootstrap<'_> {
-    fn tool(self, start: &'static str, arguments: &[&str]) -> Result<CommandLine> {
-        if arguments.iter().any(|it| it.contains('\0')) {
-            return Err(UNSUPPORTED);
+    /// A command that runs `program` against the brokers. A shell cannot pass a NUL in an argument.
+    fn broker_command(self, program: &'static str, arguments: &[&str]) -> Result<CommandLine> {
+        if arguments.iter().any(|argument| argument.contains('\0')) {
+            return Err(UNSUPPORTED_NAME);
         }
-        Ok(self.at_brokers(start).args(arguments))
+        Ok(self.at_brokers(program).args(arguments))
     }
 
     fn create_topic(
@@ -174,7 +202,7 @@ impl Bootstrap<'_> {
         assignment: Option<&str>,
         configs: &[(String, String)],
     ) -> Result<CommandLine> {
-        let tool = self.tool("kafka-topics.sh", &["--create", "--topic", name])?;
+        let tool = self.broker_command("kafka-topics.sh", &["--create", "--topic", name])?;
         let tool = match assignment {
             Some(assignment) => tool.option("--replica-assignment", assignment),
             None => tool
@@ -185,31 +213,53 @@ impl Bootstrap<'_> {
         Ok(pairs.fold(tool, |tool, pair| tool.option("--config", pair)))
     }
 
-    /// Without a throttle, for which the tool would wait for a broker that does not run.
-    fn execute(self) -> Result<CommandLine> {
-        let tool = self.tool(REASSIGN, &["--execute", "--additional"])?;
+    /// Executes the plan file. It sets no throttle, because the tool would then wait for a broker
+    /// that is down.
+    fn execute_plan(self) -> Result<CommandLine> {
+        let tool = self.broker_command(REASSIGN_TOOL, &["--execute", "--additional"])?;
         Ok(tool.option("--reassignment-json-file", PLAN_FILE))
     }
 
-    fn cancel(self, moves: &[(PartitionName, Vec<i32>)]) -> Result<Vec<CommandLine>> {
-        let plan = plan(moves.iter().map(|(it, replicas)| (it, replicas)));
-        let cancel = ["--cancel", "--reassignment-json-file", CANCEL_FILE];
-        let cancel = self.tool(REASSIGN, &cancel)?;
-        let file = CommandLine::write_file(CANCEL_FILE, &plan);
-        // Without the option, the tool waits for a broker that does not run.
-        let cancel = [file, cancel.args(["--preserve-throttles"])];
-        Ok(self.turn_back(moves)?.into_iter().chain(cancel).collect())
+    fn cancel_reassignments(
+        self,
+        reassignments: &[(PartitionName, Vec<i32>)],
+    ) -> Result<Vec<CommandLine>> {
+        let json = reassignment_json(
+            reassignments
+                .iter()
+                .map(|(name, replicas)| (name, replicas)),
+        );
+        let write_file = CommandLine::write_file(CANCEL_FILE, &json);
+
+        // Without `--preserve-throttles`, the tool waits for a broker that is down.
+        let arguments = ["--cancel", "--reassignment-json-file", CANCEL_FILE];
+        let cancel = self
+            .broker_command(REASSIGN_TOOL, &arguments)?
+            .args(["--preserve-throttles"]);
+
+        let mut commands = self.revert_for_kafka_3(reassignments)?;
+        commands.extend([write_file, cancel]);
+        Ok(commands)
     }
 
-    /// The tool of Kafka 3.9 reports success, but cancels no move that only adds replicas. With its
-    /// old replicas as the target, the move also removes some. The tool needs a target that runs.
-    fn turn_back(self, moves: &[(PartitionName, Vec<i32>)]) -> Result<Vec<CommandLine>> {
+    /// Works around the tool of Kafka 3.9, which reports success but does not cancel a reassignment
+    /// that only adds replicas. These commands reassign such a partition to its old replicas, so
+    /// that the reassignment also removes some. The tool accepts only target brokers that run.
+    fn revert_for_kafka_3(
+        self,
+        reassignments: &[(PartitionName, Vec<i32>)],
+    ) -> Result<Vec<CommandLine>> {
         let image = match self {
             Self::In(Some(image), _) if has_kafka_3(image) => image,
             _ => return Ok(Vec::new()),
         };
-        let runs = |id: &i32| image.broker(NodeId(*id)).is_some_and(|it| it.is_active());
-        let targets = Vec::from_iter(moves.iter().filter_map(|(name, replicas)| {
+
+        let runs = |id: &i32| {
+            image
+                .broker(NodeId(*id))
+                .is_some_and(|broker| broker.is_active())
+        };
+        let targets = Vec::from_iter(reassignments.iter().filter_map(|(name, replicas)| {
             let topic = image.topic_by_name(&name.topic)?;
             let partition = topic.partition(PartitionId(name.index))?;
             let mut old = replicas.clone();
@@ -219,21 +269,26 @@ impl Bootstrap<'_> {
         if targets.is_empty() {
             return Ok(Vec::new());
         }
-        let plan = plan(targets.iter().map(|(name, old)| (*name, old)));
+
+        let plan = reassignment_json(targets.iter().map(|(name, old)| (*name, old)));
         Ok(vec![
             CommandLine::write_file(PLAN_FILE, &plan),
-            self.execute()?,
+            self.execute_plan()?,
         ])
     }
 
-    /// As [`Action::Abandon`]. The tool for elections ignores the replicas in the file.
+    /// The commands of [`Action::Abandon`] for several partitions at once. The election tool reads
+    /// the same file as the reassignment tool, and ignores the replicas in it.
     pub(super) fn abandon_all(
         self,
-        moves: &[(&PartitionName, Vec<i32>)],
+        reassignments: &[(&PartitionName, Vec<i32>)],
     ) -> Result<[CommandLine; 4]> {
-        let file = CommandLine::write_file(PLAN_FILE, &plan(moves.iter().map(|it| (it.0, &it.1))));
-        let elect = self.tool(
-            ELECT,
+        let targets = reassignments
+            .iter()
+            .map(|(name, replicas)| (*name, replicas));
+        let file = CommandLine::write_file(PLAN_FILE, &reassignment_json(targets));
+        let elect = self.broker_command(
+            ELECTION_TOOL,
             &[
                 "--election-type",
                 "unclean",
@@ -241,22 +296,26 @@ impl Bootstrap<'_> {
                 PLAN_FILE,
             ],
         )?;
-        Ok([file, self.execute()?, elect, self.execute()?])
+        Ok([file, self.execute_plan()?, elect, self.execute_plan()?])
     }
 
+    /// Runs `kraftd elect` for all offline partitions of a topic.
     pub(super) fn elect_topic(self, topic: &str) -> Result<CommandLine> {
-        self.tool("kraftd elect", &["--topic", topic, "--execute"])
+        self.broker_command("kraftd elect", &["--topic", topic, "--execute"])
     }
 
+    /// Runs `kraftd elect`, which compares the logs first, for one partition.
     fn elect_best(self, partition: &PartitionName) -> Result<CommandLine> {
-        let (topic, index) = (&*partition.topic, partition.index.to_string());
+        let topic = &*partition.topic;
+        let index = partition.index.to_string();
         let options = ["--topic", topic, "--partition", &index, "--execute"];
-        self.tool("kraftd elect", &options)
+        self.broker_command("kraftd elect", &options)
     }
 
+    /// Runs Kafka's own unclean election, which takes the first running replica.
     fn elect_unclean(self, partition: &PartitionName) -> Result<CommandLine> {
-        let tool = self.tool(
-            ELECT,
+        let tool = self.broker_command(
+            ELECTION_TOOL,
             &["--election-type", "unclean", "--topic", &partition.topic],
         )?;
         Ok(tool.option("--partition", partition.index))
@@ -267,12 +326,13 @@ impl Bootstrap<'_> {
         entities: &[Entity<'_>],
         configs: &[(String, String)],
     ) -> Result<CommandLine> {
-        let tool = self.alter(entities, configs.iter().map(|(key, _)| key))?;
+        let tool = self.alter_configs(entities, configs.iter().map(|(key, _)| key))?;
 
         // The tool would change such a value in an argument, but not in a file.
         if configs.iter().any(|(_, value)| !is_plain(value)) {
-            let line =
-                |(key, value): &(String, String)| format!("{}={}", property(key), property(value));
+            let line = |(key, value): &(String, String)| {
+                format!("{}={}", escape_property(key), escape_property(value))
+            };
             let tool = tool.option("--add-config-file", "/dev/stdin");
             return Ok(tool.reading(&Vec::from_iter(configs.iter().map(line))));
         }
@@ -288,12 +348,12 @@ impl Bootstrap<'_> {
     }
 
     fn delete_configs(self, entities: &[Entity<'_>], keys: &[String]) -> Result<CommandLine> {
-        let tool = self.alter(entities, keys)?;
+        let tool = self.alter_configs(entities, keys)?;
         Ok(tool.option("--delete-config", keys.join(",")))
     }
 
-    /// The start of a command that changes these keys.
-    fn alter<'a>(
+    /// The start of a `kafka-configs.sh --alter` command for the configs named `keys`.
+    fn alter_configs<'a>(
         self,
         entities: &[Entity<'_>],
         keys: impl IntoIterator<Item = &'a String>,
@@ -302,36 +362,43 @@ impl Bootstrap<'_> {
             .into_iter()
             .any(|key| !is_plain(key) || key.contains(','))
         {
-            return Err(UNSUPPORTED);
+            return Err(UNSUPPORTED_NAME);
         }
 
-        // Brokers do not show these defaults, and the tool removes only a key that it sees.
-        let is_apart = entities == of_config(&APART)?;
+        // Brokers do not show the kraftd defaults that are stored in `APART`, and the tool removes
+        // only a config that it sees. So the command must go to a controller.
+        let is_controller_only = entities == config_entity(&APART)?;
         let mut arguments = vec!["--alter"];
         for (kind, name) in entities {
             arguments.extend(["--entity-type", kind]);
-            match name.filter(|_| !is_apart) {
-                Some(name) => arguments.extend(["--entity-name", name]),
-                None => arguments.push("--entity-default"),
+            match name {
+                Some(name) if !is_controller_only => arguments.extend(["--entity-name", name]),
+                _ => arguments.push("--entity-default"),
             }
         }
-        if is_apart {
-            return Ok(self.at_quorum(CONFIGS).args(arguments));
+
+        if is_controller_only {
+            return Ok(self.at_quorum(CONFIGS_TOOL).args(arguments));
         }
-        self.tool(CONFIGS, &arguments)
+        self.broker_command(CONFIGS_TOOL, &arguments)
     }
 
-    fn acl(self, action: &[&str], acl: &Acl) -> Result<CommandLine> {
-        // The tool trims them, so it would change another ACL.
+    /// A `kafka-acls.sh` command for exactly this ACL. `action` has the options to add or remove
+    /// it.
+    fn change_acl(self, action: &[&str], acl: &Acl) -> Result<CommandLine> {
+        // The tool trims these texts, so with outer whitespace it would change a different ACL.
         let texts = [&acl.principal, &acl.host, &acl.resource_name];
-        if texts.iter().any(|it| it.trim_matches(|c| c <= ' ') != **it) {
-            return Err(UNSUPPORTED);
+        if texts
+            .iter()
+            .any(|text| text.trim_matches(|character| character <= ' ') != **text)
+        {
+            return Err(UNSUPPORTED_NAME);
         }
-        let (name, pattern) = (
-            &*acl.resource_name,
-            pattern_name(acl.pattern_type).to_lowercase(),
-        );
-        // The Admin API accepts any operation, the tool only these and ALL.
+
+        // The Admin API accepts any operation on any resource. The tool accepts only these, and
+        // ALL.
+        let name = &*acl.resource_name;
+        let pattern = pattern_name(acl.pattern_type).to_lowercase();
         let (resource, operations): (&[&str], _) = match resource_name(acl.resource_type) {
             "TOPIC" => (
                 &["--topic", name],
@@ -352,24 +419,26 @@ impl Bootstrap<'_> {
             ),
             "DELEGATION_TOKEN" => (&["--delegation-token", name], "DESCRIBE"),
             "USER" => (&["--user-principal", name], "CREATE_TOKENS DESCRIBE_TOKENS"),
-            _ => return Err(UNSUPPORTED),
+            _ => return Err(UNSUPPORTED_NAME),
         };
         let mut operations = operations.split(' ').chain(["ALL"]);
-        if !operations.any(|it| it == operation_name(acl.operation)) {
+        if !operations.any(|operation| operation == operation_name(acl.operation)) {
             return Err("kafka-acls.sh refuses this operation on this resource");
         }
+
         let permission = permission_name(acl.permission_type).to_lowercase();
-        let [principal, host] = ["principal", "host"].map(|it| format!("--{permission}-{it}"));
+        let principal_option = format!("--{permission}-principal");
+        let host_option = format!("--{permission}-host");
         let operation = operation_name(acl.operation).replace('_', "");
-        let who = [&*principal, &acl.principal, &host, &acl.host];
-        let arguments = [action, &who, &["--operation", &operation], resource].concat();
-        let tool = self.tool("kafka-acls.sh", &arguments)?;
+        let client = [&*principal_option, &acl.principal, &host_option, &acl.host];
+        let arguments = [action, &client, &["--operation", &operation], resource].concat();
+        let tool = self.broker_command("kafka-acls.sh", &arguments)?;
         Ok(tool.option("--resource-pattern-type", pattern))
     }
 }
 
 /// Escapes text for a properties file.
-fn property(text: &str) -> String {
+fn escape_property(text: &str) -> String {
     let mut escaped = String::new();
     for unit in text.encode_utf16() {
         match u8::try_from(unit) {

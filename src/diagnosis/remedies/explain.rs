@@ -1,4 +1,5 @@
-//! Why one partition is in trouble: since when, after which event, and what each replica can do.
+//! Explains why a partition is in trouble: since when, after which event, the state of each
+//! replica, and what the operator can do.
 
 use std::collections::BTreeSet;
 
@@ -21,180 +22,218 @@ use crate::facts::survey::Scope;
 use crate::facts::timeline::BrokerEvent;
 use crate::remedies::{Action, MayLose, Remedy};
 
-/// An event of a broker this close to a change of its partition counts as the cause.
-const NEIGHBOUR_MS: u64 = 2_000;
+/// A broker event counts as the cause of a partition's trouble if it is this close to its start.
+const CAUSE_WINDOW_MS: u64 = 2_000;
 /// A log directory counts as lost only after this time: its volume may just not be mounted yet.
 const DIRECTORY_LOST_MS: u64 = 300_000;
 
-/// The state of a partition that needs attention.
+/// The explanation for one partition that needs attention.
 #[derive(Clone, Debug)]
 pub struct Explanation {
     pub partition: PartitionName,
-    /// Its worst one.
+    /// The worst condition that applies to the partition.
     pub condition: Condition,
     pub since: Option<Since>,
-    /// The event that preceded it, as a clause. The log records no causes, so this is inferred.
+    /// The event that preceded the condition, as a clause. The metadata log records no causes, so
+    /// this is inferred from the times.
     pub after: Option<String>,
-    /// All of the above in one sentence.
+    /// The partition, its condition, the time and the event in one sentence.
     pub text: String,
-    /// Each replica's broker, with a sentence.
+    /// For each replica, its broker id and a sentence about its state.
     pub replicas: Vec<(i32, String)>,
-    /// The safest first.
+    /// What the operator can do, with the safest remedy first.
     pub remedies: Vec<Remedy>,
 }
 
-/// `None` for a partition that needs no attention.
-pub fn explain(subject: &Subject<'_>, found: FoundPartition<'_>) -> Option<Explanation> {
-    let (topic, index, partition) = (found.topic, found.index, found.state);
-    let min_isr = subject.counts.min_isr(topic.name());
+/// Explains the state of a partition. Returns `None` if it needs no attention.
+pub fn explain(subject: &Subject<'_>, partition: FoundPartition<'_>) -> Option<Explanation> {
+    let min_isr = subject.counts.min_isr(partition.topic.name());
     let mut conditions = Condition::ALL.into_iter();
-    let condition = conditions.find(|it| it.applies(partition, min_isr))?;
-    let (since, after) = onset(subject, found, condition);
-    let name = PartitionName::of(topic, index);
+    let condition = conditions.find(|condition| condition.applies(partition.state, min_isr))?;
+    let (since, after) = onset(subject, partition, condition);
+
+    let name = PartitionName::of(partition.topic, partition.index);
     let state = match condition {
-        Condition::UnderMinIsr => format!("rejects acks=all ({})", shortage(subject, found)),
+        Condition::UnderMinIsr => format!("rejects acks=all ({})", shortage(subject, partition)),
         _ => format!("is {}", condition.label()),
     };
-    let event = after.as_ref().map(|it| format!(", after {it}"));
-    let clause = Since::clause(since, subject.now);
+    let since_clause = Since::clause(since, subject.now);
+    let event_clause = after
+        .as_ref()
+        .map(|event| format!(", after {event}"))
+        .unwrap_or_default();
+    let outlook = controller_outlook(subject, partition);
+
     let rules = subject.rules();
-    let line = |id: &i32| match would_erase(subject, partition, *id) {
-        true => (
-            *id,
-            format!("Broker {id} is starting without the directory of this replica."),
-        ),
-        false => (*id, replica_line(rules, found, *id)),
-    };
-    let pending = pending(subject, found);
+    let replicas = partition.state.replicas().iter().map(|&id| {
+        let sentence = if would_erase(subject, partition.state, id) {
+            format!("Broker {id} is starting without the directory of this replica.")
+        } else {
+            replica_line(rules, partition, id)
+        };
+        (id, sentence)
+    });
+
     Some(Explanation {
-        text: format!(
-            "{name} {state}{clause}{}.{pending}",
-            event.unwrap_or_default()
-        ),
+        text: format!("{name} {state}{since_clause}{event_clause}.{outlook}"),
         partition: name,
         condition,
         since,
         after,
-        replicas: partition.replicas().iter().map(line).collect(),
-        remedies: remedies(subject, found),
+        replicas: replicas.collect(),
+        remedies: remedies(subject, partition),
     })
 }
 
-/// What the controller does about an offline partition, as further sentences.
-fn pending(subject: &Subject<'_>, found: FoundPartition<'_>) -> String {
-    if found.state.leader() >= 0 {
+/// Says what the controller will do by itself about an offline partition. The text is empty or
+/// begins with a space.
+fn controller_outlook(subject: &Subject<'_>, partition: FoundPartition<'_>) -> String {
+    if partition.state.leader() >= 0 {
         return String::new();
     }
-    let (image, quorum) = (subject.image(), subject.quorum());
-    let unclean = elected(change(subject.rules(), found), Election::Unclean);
-    let text = match unclean.filter(|_| allows_unclean(image)(found.topic.config())) {
-        _ if is_compared(subject, found) => " The controller is comparing its replicas.".to_owned(),
-        Some(id) => format!(
+
+    let unclean_winner = elected(change(subject.rules(), partition), Election::Unclean);
+    let text = if is_compared(subject, partition) {
+        " The controller is comparing its replicas.".to_owned()
+    } else if let Some(id) = unclean_winner
+        && allows_unclean(subject.image())(partition.topic.config())
+    {
+        let compares_logs =
+            !subject.quorum().is_led_by_java() && subject.policy().compare_ms() != 0;
+        let exception = if compares_logs {
+            "; a kraftd controller prefers a more complete replica if the brokers respond"
+        } else {
+            ""
+        };
+        format!(
             " Unclean elections are enabled, so the controller will elect broker {id} by itself, \
-             by default within 5 minutes{}.",
-            match quorum.is_led_by_java() || subject.policy().compare_ms() == 0 {
-                true => "",
-                false =>
-                    "; a kraftd controller prefers a more complete replica if the brokers respond",
-            }
-        ),
-        None => String::new(),
+             by default within 5 minutes{exception}."
+        )
+    } else {
+        String::new()
     };
+
     let mut kinds = [NoteKind::Comparing, NoteKind::ComparedOnHold].into_iter();
-    match kinds.find_map(|kind| numbers(subject, found, kind)) {
-        Some(numbers) => format!("{text} So far, {numbers}."),
+    match kinds.find_map(|kind| numbers(subject, partition, kind)) {
+        Some(log_ends) => format!("{text} So far, {log_ends}."),
         None => text,
     }
 }
 
-/// `1 in sync, 2 needed`
-pub(crate) fn shortage(subject: &Subject<'_>, found: FoundPartition<'_>) -> String {
-    let (topic, it) = (found.topic, found.state);
-    let needed = subject.counts.min_isr(topic.name()).needed(it);
-    format!("{} in sync, {needed} needed", it.isr().len())
+/// Compares a partition's ISR with its minimum, in words such as `1 in sync, 2 needed`.
+pub(crate) fn shortage(subject: &Subject<'_>, partition: FoundPartition<'_>) -> String {
+    let needed = subject
+        .counts
+        .min_isr(partition.topic.name())
+        .needed(partition.state);
+    format!("{} in sync, {needed} needed", partition.state.isr().len())
 }
 
 /// Since when a partition has been in a condition, and after which event.
 pub fn onset(
     subject: &Subject<'_>,
-    found: FoundPartition<'_>,
+    partition: FoundPartition<'_>,
     condition: Condition,
 ) -> (Option<Since>, Option<String>) {
-    let (topic, index, partition) = (found.topic, found.index, found.state);
-    let (timeline, key) = (subject.timeline, (topic.id(), index.0));
-    let settled = partition.replicas().len();
-    let settled = settled.saturating_sub(partition.adding().len());
-    let needed = subject.counts.min_isr(topic.name()).needed(partition);
+    let FoundPartition {
+        topic,
+        index,
+        state,
+    } = partition;
+    let timeline = subject.timeline;
+    let key = (topic.id(), index.0);
+    let old_replica_count = state.replicas().len().saturating_sub(state.adding().len());
+    let needed = subject.counts.min_isr(topic.name()).needed(state);
+
     let since = match condition {
         Condition::Offline => timeline.offline_since(key),
-        Condition::UnderReplicated => timeline.isr_below_since(key, settled),
+        Condition::UnderReplicated => timeline.isr_below_since(key, old_replica_count),
         Condition::Reassigning => return (timeline.reassigning_since(key), None),
-        Condition::UnderMinIsr if partition.isr().len() >= settled => {
+        // The ISR has not shrunk. Instead, the added replicas have raised the effective minimum.
+        Condition::UnderMinIsr if state.isr().len() >= old_replica_count => {
             let event = "a reassignment began".to_owned();
             return (timeline.reassigning_since(key), Some(event));
         }
         Condition::UnderMinIsr => {
-            let since = timeline.isr_below_since(key, needed);
-            let changed = timeline.min_isr_changed(topic.name());
-            if let Some(time) = changed.filter(|time| since.is_some_and(|it| it.time < *time)) {
+            let isr_shrunk = timeline.isr_below_since(key, needed);
+            if let Some(changed_at) = timeline.min_isr_changed(topic.name())
+                && isr_shrunk.is_some_and(|since| since.time < changed_at)
+            {
                 let event = "min.insync.replicas changed".to_owned();
-                return (Some(Since::at_least(time)), Some(event));
+                return (Some(Since::at_least(changed_at)), Some(event));
             }
-            since
+            isr_shrunk
         }
     };
-    let after = since.and_then(|it| nearest_event(subject, partition, it));
-    (since, after)
+
+    let event = since.and_then(|since| nearest_event(subject, state, since));
+    (since, event)
 }
 
+/// The event of one of the partition's brokers that probably caused the trouble that began at
+/// `since`, as a clause.
 fn nearest_event(subject: &Subject<'_>, partition: Partition<'_>, since: Since) -> Option<String> {
+    // The trouble is older than the known history, so its cause is too.
     if Some(since) == subject.timeline.before_start() {
         return None;
     }
+
     let events = partition.replicas().iter().flat_map(|id| {
-        let past = subject.timeline.broker(*id).into_iter();
-        past.flat_map(move |it| it.events.iter().map(move |(at, event)| (at, id, event)))
+        let history = subject.timeline.broker(*id).into_iter();
+        history.flat_map(move |history| {
+            history
+                .events
+                .iter()
+                .map(move |(time, event)| (time, id, event))
+        })
     });
-    let was_last = |id: &i32| partition.isr().contains(id) || partition.elr().last() == Some(id);
+    let was_last_in_sync =
+        |id: &i32| partition.isr().contains(id) || partition.elr().last() == Some(id);
     let (_, id, event) = events
         .filter(|(.., event)| **event != BrokerEvent::Unfenced)
-        .map(|(at, id, event)| (at.0.abs_diff(since.time.0), id, event))
-        .filter(|(distance, ..)| *distance <= NEIGHBOUR_MS)
+        .map(|(time, id, event)| (time.0.abs_diff(since.time.0), id, event))
+        .filter(|(distance_ms, ..)| *distance_ms <= CAUSE_WINDOW_MS)
         // Of brokers that left together, the last one in sync is the cause of an outage.
-        .min_by_key(|(distance, id, _)| (*distance, partition.leader() < 0 && !was_last(id)))?;
+        .min_by_key(|(distance_ms, id, _)| {
+            (
+                *distance_ms,
+                partition.leader() < 0 && !was_last_in_sync(id),
+            )
+        })?;
     Some(format!("broker {id} {}", subject.words(*id, *event)))
 }
 
-/// Whether a broker starts without the directory of an offline partition that it may lead. It would
-/// create the replica anew, and the other replicas would truncate theirs.
+/// Whether a broker is starting without the directory of an offline partition that it may lead. It
+/// would create an empty replica and become the leader, and the other replicas would truncate their
+/// logs.
 pub(crate) fn would_erase(subject: &Subject<'_>, partition: Partition<'_>, id: i32) -> bool {
     let candidates = [partition.isr(), partition.elr(), partition.last_known_elr()];
     partition.leader() < 0
         && partition.replicas().len() > 1
-        && candidates.iter().any(|it| it.contains(&id))
+        && candidates.iter().any(|brokers| brokers.contains(&id))
         && subject.is_starting(id)
         && !subject.image().has_online_replica(partition, id)
 }
 
-/// The risk if a replica is the only one that runs.
-fn prospect(rules: Rules<'_>, found: FoundPartition<'_>, broker: i32) -> MayLose {
+/// What can be lost if the replica on `broker` is the only one that runs, and becomes the leader.
+fn election_risk(rules: Rules<'_>, partition: FoundPartition<'_>, broker: i32) -> MayLose {
     match elected(
-        change(rules, found).may_lead(&|id| id == broker),
+        change(rules, partition).may_lead(&|id| id == broker),
         Election::Online,
     ) {
-        // Only an unclean election selects it.
+        // Only an unclean election would choose this replica.
         None => MayLose::Messages,
-        // It led last.
-        Some(id) if found.state.is_unclean_election(id, true) => MayLose::LastMessages,
+        // It is in neither the ISR nor the ELR, and wins only as the last known leader.
+        Some(id) if partition.state.is_unclean_election(id, true) => MayLose::LastMessages,
         Some(_) => MayLose::Nothing,
     }
 }
 
-fn replica_line(rules: Rules<'_>, found: FoundPartition<'_>, id: i32) -> String {
-    let (phase, is_offline) = (
-        ReplicaPhase::of(rules.image, found.state, id),
-        found.state.leader() < 0,
-    );
+/// Describes the state of one replica. For an offline partition, it adds whether the replica can
+/// lead.
+fn replica_line(rules: Rules<'_>, partition: FoundPartition<'_>, id: i32) -> String {
+    let phase = ReplicaPhase::of(rules.image, partition.state, id);
+    let is_offline = partition.state.leader() < 0;
     let state = match phase {
         ReplicaPhase::Down(BrokerPhase::Unregistered) => "is not registered",
         ReplicaPhase::Down(BrokerPhase::ShuttingDown) => "is shutting down",
@@ -206,7 +245,8 @@ fn replica_line(rules: Rules<'_>, found: FoundPartition<'_>, id: i32) -> String 
         ReplicaPhase::Adding => "is a new replica and not in sync yet",
         ReplicaPhase::Lagging => "is running, but is not in sync",
     };
-    let outlook = match is_offline.then(|| prospect(rules, found, id)) {
+
+    let outlook = match is_offline.then(|| election_risk(rules, partition, id)) {
         None => "",
         Some(MayLose::Nothing) if phase == ReplicaPhase::Down(BrokerPhase::Fenced) => {
             " It was in sync until the partition went offline, so it can lead; a crash may have \
@@ -222,94 +262,112 @@ fn replica_line(rules: Rules<'_>, found: FoundPartition<'_>, id: i32) -> String 
         Some(MayLose::LastMessages) => {
             " It was the last leader, so it can lead, but it may have lost messages."
         }
-        Some(_) if is_new(rules.image, found, id) => " Its replica is new, and may be empty.",
+        Some(_) if is_new(rules.image, partition, id) => " Its replica is new, and may be empty.",
         Some(_) => " It may lack messages, so only an unclean election can choose it.",
     };
     format!("Broker {id} {state}.{outlook}")
 }
 
-fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
-    let (rules, partition) = (subject.rules(), found.state);
-    let is_stuck = |id| {
-        subject
-            .facts
-            .is_stuck(rules.image, id, partition.adding().contains(&id))
-    };
-    let action = |id: i32| match ReplicaPhase::of(rules.image, partition, id) {
-        _ if would_erase(subject, partition, id) => Action::StopBroker(id),
-        _ if subject
-            .quorum()
-            .has_note(NodeId(id), NoteKind::SecondProcess) =>
-        {
-            Action::Inspect(id)
+/// What the operator can do for the replicas that are out of sync, or for an offline partition.
+fn remedies(subject: &Subject<'_>, partition: FoundPartition<'_>) -> Vec<Remedy> {
+    let state = partition.state;
+    if state.leader() < 0 {
+        return remedies_for_offline(subject, partition);
+    }
+
+    let sick = subject.quorum().diagnoses();
+    let sick_leader = sick
+        .get(&state.leader())
+        .filter(|diagnosis| diagnosis.illness.is_grave());
+    let out_of_sync = state
+        .replicas()
+        .iter()
+        .filter(|id| !state.isr().contains(id));
+
+    // Waiting does not help behind a sick leader, or for a sick follower.
+    let mut actions = Vec::from_iter(out_of_sync.map(|&id| {
+        match (recovery_action(subject, state, id), sick_leader) {
+            (Action::WaitFor(_), Some(diagnosis)) => Action::Inspect(diagnosis.broker.0),
+            _ if sick.contains_key(&id) => Action::Inspect(id),
+            (action, _) => action,
         }
+    }));
+    actions.dedup();
+    actions.into_iter().map(Remedy::from).collect()
+}
+
+/// The action that brings back the partition's replica on the broker `id`.
+fn recovery_action(subject: &Subject<'_>, partition: Partition<'_>, id: i32) -> Action {
+    if would_erase(subject, partition, id) {
+        return Action::StopBroker(id);
+    }
+    if subject
+        .quorum()
+        .has_note(NodeId(id), NoteKind::SecondProcess)
+    {
+        return Action::Inspect(id);
+    }
+
+    let image = subject.image();
+    match ReplicaPhase::of(image, partition, id) {
         ReplicaPhase::Down(_) if subject.is_starting(id) => Action::WaitFor(id),
         ReplicaPhase::Down(_) => subject.checked(Action::StartBroker(id)),
         ReplicaPhase::DirectoryOffline => subject.checked(Action::RepairDirectory(id)),
-        _ if is_stuck(id) => Action::Inspect(id),
+        _ if subject
+            .facts
+            .is_stuck(image, id, partition.adding().contains(&id)) =>
+        {
+            Action::Inspect(id)
+        }
         _ => Action::WaitFor(id),
-    };
-    let replicas = partition.replicas().iter().copied();
-    if partition.leader() >= 0 {
-        let missing = replicas.filter(|id| !partition.isr().contains(id));
-        let sick = subject.quorum().diagnoses();
-        let leader = sick
-            .get(&partition.leader())
-            .filter(|it| it.illness.is_grave());
-        // Waiting does not help behind a sick leader, or for a sick follower.
-        let mut actions = Vec::from_iter(missing.map(|id| match (action(id), leader) {
-            (Action::WaitFor(_), Some(it)) => Action::Inspect(it.broker.0),
-            _ if sick.contains_key(&id) => Action::Inspect(id),
-            (action, _) => action,
-        }));
-        actions.dedup();
-        return actions.into_iter().map(Remedy::from).collect();
     }
-    for_offline(subject, found, &action)
 }
 
-/// `action` brings the replica of a broker back.
-fn for_offline(
-    subject: &Subject<'_>,
-    found: FoundPartition<'_>,
-    action: &dyn Fn(i32) -> Action,
-) -> Vec<Remedy> {
-    let (topic, index, partition) = (found.topic, found.index, found.state);
-    let (rules, replicas) = (subject.rules(), partition.replicas().iter().copied());
-    let runs = |id: i32| rules.image.may_lead(partition, id);
-    let running = replicas.clone().filter(|id| runs(*id));
-    let has_old = running.clone().any(|id| !is_new(rules.image, found, id));
-    let (unclean, is_compared) = (guess(subject, found, running), is_compared(subject, found));
-    let repairs = replicas
-        .clone()
-        .filter(|id| !runs(*id))
-        .map(|id| match action(id) {
+/// The remedies for an offline partition: first the return of each missing replica, then at most
+/// one last resort.
+fn remedies_for_offline(subject: &Subject<'_>, partition: FoundPartition<'_>) -> Vec<Remedy> {
+    let state = partition.state;
+    let rules = subject.rules();
+    let replicas = state.replicas().iter().copied();
+    let runs = |id: i32| rules.image.may_lead(state, id);
+
+    let recoveries = replicas.clone().filter(|id| !runs(*id)).map(|id| {
+        match recovery_action(subject, state, id) {
             stop @ Action::StopBroker(_) => stop.into(),
             action => Remedy {
                 action,
-                may_lose: match prospect(rules, found, id) {
-                    MayLose::Nothing if !has_flushed(subject, partition, id) => {
+                may_lose: match election_risk(rules, partition, id) {
+                    MayLose::Nothing if !has_shut_down_cleanly(subject, state, id) => {
                         MayLose::LastMessages
                     }
                     risk => risk,
                 },
-                needs_data: partition.replicas().len() > 1,
+                // With an empty disk, the broker could make the other replicas truncate their logs.
+                needs_data: state.replicas().len() > 1,
             },
-        });
-    let mut remedies = Vec::from_iter(repairs);
-    remedies.sort_by_key(|it| it.may_lose as u8);
-    let name = PartitionName::of(topic, index);
-    if is_compared {
+        }
+    });
+    let mut remedies = Vec::from_iter(recoveries);
+    remedies.sort_by_key(|remedy| remedy.may_lose as u8);
+
+    // The last resort is an unclean election. If no replica runs and none will return, it is a new,
+    // empty partition.
+    let name = PartitionName::of(partition.topic, partition.index);
+    let running = replicas.clone().filter(|id| runs(*id));
+    let are_all_running_new = running.clone().all(|id| is_new(rules.image, partition, id));
+    if is_compared(subject, partition) {
         remedies.push(Action::AwaitComparison.into());
-    } else if let Some(id) = unclean.filter(|_| !has_old) {
-        remedies.push(Remedy {
-            may_lose: MayLose::All,
-            ..Action::ElectUnclean(name, id).into()
-        });
-    } else if let Some(id) = unclean {
-        remedies.push(Action::ElectUnclean(name, id).into());
-    } else if replicas.clone().all(|id| is_given_up(subject, found, id)) {
-        let ids = others(subject, partition, name.index.unsigned_abs() as usize);
+    } else if let Some(id) = guess(subject, partition, running) {
+        let mut election = Remedy::from(Action::ElectUnclean(name, id));
+        if are_all_running_new {
+            election.may_lose = MayLose::All;
+        }
+        remedies.push(election);
+    } else if replicas
+        .clone()
+        .all(|id| is_given_up(subject, partition, id))
+    {
+        let ids = replacement_brokers(subject, state, name.index.unsigned_abs() as usize);
         remedies.extend(ids.map(|ids| Action::Abandon(name, ids).into()));
     }
     remedies
@@ -317,15 +375,15 @@ fn for_offline(
 
 /// Whether the replica on broker `id` counts as lost. A stopped broker can return however long it
 /// takes, and so can a disk that is only full.
-fn is_given_up(subject: &Subject<'_>, found: FoundPartition<'_>, id: i32) -> bool {
-    match ReplicaPhase::of(subject.image(), found.state, id) {
+fn is_given_up(subject: &Subject<'_>, partition: FoundPartition<'_>, id: i32) -> bool {
+    match ReplicaPhase::of(subject.image(), partition.state, id) {
         // The operator has given up the broker, unless that was a mistake and it still runs.
         ReplicaPhase::Down(BrokerPhase::Unregistered) => !subject.refutes(Premise::IsDown(id)),
         // The only replica of a partition starts anew by itself once its disk is replaced.
         ReplicaPhase::DirectoryOffline => {
-            found.state.replicas().len() > 1
+            partition.state.replicas().len() > 1
                 && subject.facts.filled_disk(id).is_none()
-                && has_lasting_directory_failure(subject, found, id)
+                && has_lasting_directory_failure(subject, partition, id)
         }
         _ => false,
     }
@@ -334,22 +392,25 @@ fn is_given_up(subject: &Subject<'_>, found: FoundPartition<'_>, id: i32) -> boo
 /// Whether both the outage of the partition and the state of broker `id` have lasted for minutes.
 fn has_lasting_directory_failure(
     subject: &Subject<'_>,
-    found: FoundPartition<'_>,
+    partition: FoundPartition<'_>,
     id: i32,
 ) -> bool {
     let timeline = subject.timeline;
-    let Some(offline) = timeline.offline_since((found.topic.id(), found.index.0)) else {
+    let Some(offline) = timeline.offline_since((partition.topic.id(), partition.index.0)) else {
         return false;
     };
 
     // After a long stop, the outage is old although the broker has only just missed its volume.
-    let last_event = timeline.broker(id).and_then(|past| past.events.back());
+    let last_event = timeline
+        .broker(id)
+        .and_then(|history| history.events.back());
     let since = last_event.map_or(offline.time, |(time, _)| offline.time.max(*time));
     age_ms(since, subject.as_of) >= DIRECTORY_LOST_MS
 }
 
-/// Whether a candidate has ended cleanly. With ELR, its registration has shown that.
-fn has_flushed(subject: &Subject<'_>, partition: Partition<'_>, id: i32) -> bool {
+/// Whether the broker is known to have flushed its log when it stopped. For a broker that is
+/// starting again, the ELR shows that: a registration after a crash removes it from there.
+fn has_shut_down_cleanly(subject: &Subject<'_>, partition: Partition<'_>, id: i32) -> bool {
     let rules = subject.rules();
     match ReplicaPhase::of(rules.image, partition, id) {
         ReplicaPhase::Down(BrokerPhase::ShutDown) => true,
@@ -357,40 +418,58 @@ fn has_flushed(subject: &Subject<'_>, partition: Partition<'_>, id: i32) -> bool
     }
 }
 
-/// As many running brokers as the partition has replicas, in different racks first. The partitions
-/// of a topic take turns, from the emptiest broker on.
-fn others(subject: &Subject<'_>, partition: Partition<'_>, index: usize) -> Option<Vec<i32>> {
+/// Chooses the brokers on which to recreate a partition: as many other usable brokers as it has
+/// replicas. `index` is the partition's index in its topic. `None` if there is no such broker.
+fn replacement_brokers(
+    subject: &Subject<'_>,
+    partition: Partition<'_>,
+    index: usize,
+) -> Option<Vec<i32>> {
     let brokers = subject.image().brokers().values();
-    let mut usable = Vec::from_iter(brokers.filter(|it| it.is_active() && it.has_uncordoned_dir()));
-    usable.retain(|it| !partition.replicas().contains(&it.id.0));
-    usable.sort_by_key(|it| subject.counts.brokers.get(&it.id.0).map(Load::replicas));
+    let mut usable =
+        Vec::from_iter(brokers.filter(|broker| broker.is_active() && broker.has_uncordoned_dir()));
+    usable.retain(|broker| !partition.replicas().contains(&broker.id.0));
+
+    // The partitions of a topic take turns among the brokers, starting with the emptiest one.
+    usable.sort_by_key(|broker| subject.counts.brokers.get(&broker.id.0).map(Load::replicas));
     let turn = index.checked_rem(usable.len())?;
     usable.rotate_left(turn);
+
+    // One broker of each rack comes before a second one of any rack.
     let mut racks = BTreeSet::new();
-    let (first, rest): (Vec<_>, Vec<_>) = usable.into_iter().partition(|it| racks.insert(&it.rack));
-    let ids = first.into_iter().chain(rest).map(|it| it.id.0);
-    let size = partition
+    let (first_in_rack, rest): (Vec<_>, Vec<_>) = usable
+        .into_iter()
+        .partition(|broker| racks.insert(&broker.rack));
+    let candidates = first_in_rack
+        .into_iter()
+        .chain(rest)
+        .map(|broker| broker.id.0);
+    let replication_factor = partition
         .replicas()
         .len()
         .saturating_sub(partition.adding().len());
-    Some(Vec::from_iter(ids.take(size))).filter(|it| !it.is_empty())
+    let ids = Vec::from_iter(candidates.take(replication_factor));
+    (!ids.is_empty()).then_some(ids)
 }
 
-/// The earliest start among the listed partitions.
+/// The earliest time at which one of the listed partitions entered its condition. `lists` has one
+/// list for each of [`Condition::ALL`].
 pub(crate) fn earliest(subject: &Subject<'_>, lists: &[Listed]) -> Option<Since> {
     let starts = Condition::ALL
         .iter()
         .zip(lists)
-        .flat_map(|(condition, it)| {
-            let found = subject.partitions(it);
-            found.filter_map(|found| onset(subject, found, *condition).0)
+        .flat_map(|(condition, listed)| {
+            let partitions = subject.partitions(listed);
+            partitions.filter_map(|partition| onset(subject, partition, *condition).0)
         });
     let mut since = starts.min()?;
+
+    // A partition that a shortened list omits may have been in trouble for longer.
     since.is_exact &= !lists.iter().any(Listed::is_cut);
     Some(since)
 }
 
-/// For the scope of a topic: its partitions that need attention, the worst first.
+/// Explains the partitions that need attention, the worst first, if the subject is one topic.
 pub(crate) fn explain_topic(subject: &Subject<'_>) -> Vec<Explanation> {
     let Scope::Topic(name) = subject.scope else {
         return Vec::new();
@@ -398,21 +477,26 @@ pub(crate) fn explain_topic(subject: &Subject<'_>) -> Vec<Explanation> {
     let Some(topic) = subject.image().topic_by_name(name) else {
         return Vec::new();
     };
+
     let min_isr = subject.counts.min_isr(name);
-    let worst = |it| Condition::ALL.iter().position(|c| c.applies(it, min_isr));
-    let partitions = topic.partitions();
-    let partitions = partitions.filter_map(|(index, state)| {
-        Some((
-            worst(state)?,
-            FoundPartition {
-                topic,
-                index,
-                state,
-            },
-        ))
+    let rank_of = |state| {
+        Condition::ALL
+            .iter()
+            .position(|condition| condition.applies(state, min_isr))
+    };
+    let ranked = topic.partitions().filter_map(|(index, state)| {
+        let partition = FoundPartition {
+            topic,
+            index,
+            state,
+        };
+        Some((rank_of(state)?, partition))
     });
-    let mut partitions = Vec::from_iter(partitions);
-    partitions.sort_by_key(|(rank, _)| *rank);
-    let first = partitions.into_iter().take(subject.listed_max());
-    first.filter_map(|(_, it)| explain(subject, it)).collect()
+    let mut ranked = Vec::from_iter(ranked);
+    ranked.sort_by_key(|(rank, _)| *rank);
+
+    let worst = ranked.into_iter().take(subject.listed_max());
+    worst
+        .filter_map(|(_, partition)| explain(subject, partition))
+        .collect()
 }

@@ -1,4 +1,5 @@
-//! The effect on messages of setting or removing a config that otherwise has the brokers' default.
+//! Whether setting or removing a config can erase messages, if the config is otherwise inherited
+//! from the brokers' default.
 //!
 //! Each broker has a default of its own, and only the broker knows the one in its static config.
 
@@ -15,13 +16,15 @@ use crate::facts::meter::defaults::{self, TopicDefaults};
 /// The defaults for topics that brokers have reported.
 #[derive(Debug, Default)]
 pub struct ReportedDefaults {
-    brokers: BTreeMap<NodeId, Reported>,
+    brokers: BTreeMap<NodeId, BrokerDefaults>,
 }
 
+/// The defaults for topic configs that one broker has reported.
 #[derive(Debug)]
-struct Reported {
+struct BrokerDefaults {
+    /// The defaults that the broker applies.
     effective: TopicDefaults,
-    /// What would apply without any dynamic config.
+    /// The defaults that the broker would apply without any dynamic config.
     of_static_config: TopicDefaults,
 }
 
@@ -30,7 +33,7 @@ struct Reported {
 pub struct ConfigEdit<'a> {
     pub resource: &'a ConfigResource,
     pub key: &'a str,
-    /// `None` removes the config.
+    /// The new value. `None` removes the config.
     pub value: Option<&'a str>,
 }
 
@@ -38,20 +41,24 @@ pub struct ConfigEdit<'a> {
 #[derive(Debug)]
 pub struct EditEffect<'a> {
     edit: ConfigEdit<'a>,
+    /// The value that the edited resource itself has before the edit.
     present: Option<&'a str>,
-    /// One entry for each broker concerned. Empty if no default takes part in the edit.
-    inherited: Vec<Inherited<'a>>,
+    /// The default of each broker that applies the config. Empty if the resource has its own value
+    /// both before and after the edit, or if the config has no broker default.
+    inherited: Vec<InheritedValue<'a>>,
 }
 
 /// What a broker applies while the edited resource has no value.
 #[derive(Clone, Copy, Debug)]
-enum Inherited<'a> {
+enum InheritedValue<'a> {
+    /// The broker has reported this value.
     Reported(&'a str),
-    /// The dynamic default in the metadata, or else Kafka's. No command may rely on it.
+    /// The broker has not reported a usable value, so this is the dynamic default in the metadata,
+    /// or else Kafka's default. No command may rely on it.
     Assumed(&'a str),
 }
 
-impl<'a> Inherited<'a> {
+impl<'a> InheritedValue<'a> {
     const fn reported(self) -> Option<&'a str> {
         match self {
             Self::Reported(value) => Some(value),
@@ -59,6 +66,7 @@ impl<'a> Inherited<'a> {
         }
     }
 
+    /// The value, whether it is reported or only assumed.
     const fn likely(self) -> &'a str {
         match self {
             Self::Reported(value) | Self::Assumed(value) => value,
@@ -67,12 +75,13 @@ impl<'a> Inherited<'a> {
 }
 
 impl ConfigEdit<'_> {
-    /// The name of the config at a topic.
+    /// The name of the corresponding topic config.
     pub fn topic_key(&self) -> &str {
         topic_key(self.key)
     }
 
-    /// The brokers that apply the config. One that is down counts if it can return with a replica.
+    /// The brokers that apply the edited config. A broker that is down counts if it has a replica,
+    /// because it can return.
     fn brokers(&self, image: &Image) -> BTreeSet<NodeId> {
         let name = &self.resource.name;
         if self.resource.kind == TOPIC {
@@ -93,32 +102,35 @@ impl ConfigEdit<'_> {
 }
 
 impl ReportedDefaults {
-    /// Takes two descriptions of a broker. Only the one with synonyms has the static config, and
-    /// only the other shows whether the broker has accepted its dynamic configs.
+    /// Records the defaults of a broker from two DescribeConfigs responses. Only the one with
+    /// synonyms has the static config, and only the other shows whether the broker has accepted its
+    /// dynamic configs.
     pub fn add(&mut self, broker: NodeId, effective: &Layers, with_synonyms: &Layers) {
-        let reported = Reported {
+        let reported = BrokerDefaults {
             effective: defaults::of_topics(effective),
             of_static_config: defaults::of_static_config(with_synonyms),
         };
         self.brokers.insert(broker, reported);
     }
 
+    /// Finds the values that apply before and after `edit`.
     pub fn effect_of<'a>(&'a self, image: &'a Image, edit: ConfigEdit<'a>) -> EditEffect<'a> {
         let present = image
             .config(edit.resource)
-            .and_then(|all| all.get(edit.key));
+            .and_then(|configs| configs.get(edit.key));
         let mut inherited = Vec::new();
 
+        // A default matters only if the resource lacks its own value before or after the edit.
         if (present.is_none() || edit.value.is_none())
             && let Some(key) = keys::find_in(TOPIC, edit.topic_key())
             && !key.fallbacks.is_empty()
         {
             for broker in edit.brokers(image) {
-                inherited.push(self.inherited(image, edit.resource, key, broker));
+                inherited.push(self.inherited_value(image, edit.resource, key, broker));
             }
-            // Without any broker, nothing is known about those that will come.
+            // Without any broker, nothing is known about the brokers that will join later.
             if inherited.is_empty() {
-                inherited.push(Inherited::Assumed(key.default.unwrap_or_default()));
+                inherited.push(InheritedValue::Assumed(key.default.unwrap_or_default()));
             }
         }
 
@@ -129,19 +141,19 @@ impl ReportedDefaults {
         }
     }
 
-    /// The value of `key` that lies below `resource` at this broker.
-    fn inherited<'a>(
+    /// The value of `key` that `broker` applies while `resource` does not set it.
+    fn inherited_value<'a>(
         &'a self,
         image: &'a Image,
         resource: &ConfigResource,
         key: &Key,
         broker: NodeId,
-    ) -> Inherited<'a> {
+    ) -> InheritedValue<'a> {
         // Of the synonyms of a config, only the first can be dynamic.
         let dynamic = |owner| image.config(&owner)?.get(key.fallbacks.first()?);
         let of_cluster = dynamic(ConfigResource::all_brokers());
         let of_broker = dynamic(ConfigResource::broker(broker)).or(of_cluster);
-        let next_dynamic = if resource.kind == TOPIC {
+        let inherited_dynamic = if resource.kind == TOPIC {
             of_broker
         } else if *resource == ConfigResource::all_brokers() {
             None
@@ -156,15 +168,16 @@ impl ReportedDefaults {
             // A broker that lags, or that has rejected its dynamic configs, can switch to another
             // value at any time.
             let follows_metadata = of_broker.unwrap_or(of_static_config).trim() == effective;
-            follows_metadata.then(|| next_dynamic.unwrap_or(of_static_config))
+            follows_metadata.then(|| inherited_dynamic.unwrap_or(of_static_config))
         });
-        let assumed = next_dynamic.or(key.default).unwrap_or_default();
-        reported.map_or(Inherited::Assumed(assumed), Inherited::Reported)
+        let assumed = inherited_dynamic.or(key.default).unwrap_or_default();
+        reported.map_or(InheritedValue::Assumed(assumed), InheritedValue::Reported)
     }
 }
 
 impl EditEffect<'_> {
-    /// False only if every broker is known to keep at least as many messages after the edit.
+    /// Whether the edit can erase messages. It cannot only if every broker is known to keep at
+    /// least as many messages afterwards.
     pub fn may_erase(&self) -> bool {
         let ConfigEdit { key, value, .. } = self.edit;
         if self.inherited.is_empty() {
@@ -181,18 +194,19 @@ impl EditEffect<'_> {
         defaults.any(|inherited| inherited.reported().is_none())
     }
 
-    /// The longest limit that a broker is likely to apply after the edit.
+    /// The highest retention limit that any broker is likely to apply after the edit.
     pub fn longest_limit(&self) -> Option<i64> {
-        self.limits(self.edit.value).into_iter().max()
+        self.likely_limits(self.edit.value).into_iter().max()
     }
 
-    /// A value that ends a short limit, and with which no broker keeps fewer messages than before
-    /// or after the edit. `None` if the edit would not lengthen the limit at any broker.
+    /// A safe value with which to raise a limit that is too short: no broker keeps fewer messages
+    /// with it than before or after the edit. `None` if the edit would not raise the limit at any
+    /// broker.
     ///
     /// `coming_default` is a limit that other edits are about to give the brokers.
     pub fn longer_value(&self, coming_default: Option<i64>) -> Option<i64> {
         let unlimited = unlimited_value(self.edit.key)?;
-        let before = self.limits(self.present);
+        let before = self.likely_limits(self.present);
         let wanted = self.longest_limit().max(coming_default)?;
         if before.iter().all(|present| *present >= wanted) {
             return None;
@@ -211,7 +225,7 @@ impl EditEffect<'_> {
     }
 
     /// The limits that the brokers are likely to apply if the resource has this value.
-    fn limits(&self, value: Option<&str>) -> Vec<i64> {
+    fn likely_limits(&self, value: Option<&str>) -> Vec<i64> {
         if let Some(value) = value {
             return Vec::from_iter(limit(value));
         }

@@ -1,4 +1,5 @@
-//! What an operator can do, as data. Its sentence and its shell commands are views.
+//! What an operator can do about a finding. A [`Remedy`] is data, from which both its sentence and
+//! its shell commands are generated.
 
 mod bootstrap;
 pub(super) mod candidates;
@@ -18,19 +19,20 @@ pub use self::commands::{commands, is_plain};
 pub use self::shared::Shared;
 use crate::facts::listed::PartitionName;
 
-/// Follows each advice or command that lowers `min.insync.replicas`.
+/// The warning that follows each advice or command that lowers `min.insync.replicas`.
 pub const LOWER_MIN_ISR_COST: &str = "With a lower minimum, acks=all writes succeed with fewer \
     replicas, so fewer broker failures can lose acknowledged messages.";
 
-/// Follows each advice or plan that lowers a replication factor.
+/// The warning that follows each advice or plan that lowers a replication factor.
 pub(crate) const FEWER_REPLICAS_COST: &str = "With fewer replicas, fewer broker failures take a \
     partition offline or lose its messages.";
 
+/// An action that fixes a problem, with its risk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Remedy {
     pub action: Action,
     pub may_lose: MayLose,
-    /// It must not be done with an empty disk.
+    /// Whether the broker must return with its old data, and not with an empty disk.
     pub needs_data: bool,
 }
 
@@ -38,73 +40,80 @@ pub struct Remedy {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MayLose {
     Nothing,
+    /// The newest messages, which a broker may not have replicated or written to disk.
     LastMessages,
+    /// Any messages that the elected replica lacks.
     Messages,
     All,
 }
 
 impl MayLose {
-    /// The name in JSON.
+    /// The value that stands for this risk in JSON.
     pub const fn key(self) -> &'static str {
         ["nothing", "lastMessages", "messages", "all"][self as usize]
     }
 }
 
+/// Something that an operator can do. A plain `i32` in a variant is a broker id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     StartBroker(i32),
-    /// It is sick, or it starts without a log directory and would lead with an empty replica.
+    /// Stop a broker that is sick, or that starts without a log directory and would lead with an
+    /// empty replica.
     StopBroker(i32),
     RepairDirectory(i32),
-    /// Until the broker has caught up.
+    /// Wait until the broker has caught up.
     WaitFor(i32),
-    /// Its log, its disk and its connections: the metadata does not show the cause.
+    /// Check the broker's log, disk and connections, because the metadata does not show the cause.
     Inspect(i32),
-    /// Moves all replicas away from a broker that will not return.
+    /// Move all replicas off a broker that will not return.
     Drain(i32),
-    /// Starts an offline partition anew, on these brokers.
+    /// Give up the messages of an offline partition, and recreate it empty on these brokers.
     Abandon(PartitionName, Vec<i32>),
-    /// Lists the logs of all partitions without a leader.
+    /// Run `kraftd elect` to list the logs of all offline partitions.
     CompareReplicas,
-    /// Until the controller has compared the logs, and has elected.
+    /// Wait until the controller has compared the replicas' logs and has elected a leader.
     AwaitComparison,
-    /// Elects the best log of the partition. The broker is a guess of it.
+    /// Elect the replica with the best log. The metadata suggests that it is on this broker.
     ElectUnclean(PartitionName, i32),
     ElectPreferred,
-    /// Each partition with its present replicas.
+    /// Cancel the reassignments of these partitions, each given with its present replicas.
     CancelReassignments(Vec<(PartitionName, Vec<i32>)>),
-    /// Each partition with its target replicas, and the rate in bytes per second.
+    /// Throttle the reassignments of these partitions, each given with its target replicas, to this
+    /// rate in bytes per second.
     ThrottleReassignments(Vec<(PartitionName, Vec<i32>)>, u64),
     CreateTopic {
         name: String,
         partitions: usize,
         replicas: usize,
-        /// As `--replica-assignment` takes it; it replaces both numbers.
+        /// The value for `--replica-assignment`, which then replaces `partitions` and `replicas`.
         assignment: Option<String>,
-        /// Each value [`is_plain`].
+        /// The topic's configs as names and values. Each value must pass [`is_plain`].
         configs: Vec<(String, String)>,
     },
-    /// With key and value.
+    /// Set the dynamic config with this name to this value.
     SetConfig(ConfigResource, String, String),
-    /// Several keys with their values in one request, so that brokers apply all of them or none.
+    /// Set several configs in one request, so that the brokers apply all of them or none.
     SetConfigs(ConfigResource, Vec<(String, String)>),
     DeleteConfigs(ConfigResource, Vec<String>),
-    /// With key and value; `None` removes the key.
+    /// Set the quota with this name to this value, or remove it if the value is `None`.
     SetQuota(QuotaEntity, String, Option<String>),
     AddAcl(Acl),
     RemoveAcl(Acl),
     UnregisterBroker(i32),
     UpgradeFeature(&'static str, i16),
-    /// On every voter.
+    /// Restart every voter with `--keep-history`, to choose one of two conflicting metadata logs.
     KeepHistory(Choice),
-    // The others have the address of a controller that works.
+    /// Run `kraftd quorum` against the working controller at this address.
     CompareControllers(String),
+    /// Unregister this controller, through the working controller at this address.
     UnregisterController(String, NodeId),
+    /// Replace this voter's entry in the quorum, through the working controller at this address.
     ReplaceVoter(String, ReplicaKey),
 }
 
-/// The names of the actions in JSON, and the list of all.
-macro_rules! names {
+/// Defines the JSON name of each action, and the list of all those names.
+macro_rules! action_names {
     ($($($variant:ident)|+ $name:literal)*) => {
         impl Action {
             pub const NAMES: &[&str] = &[$($name),*];
@@ -118,7 +127,7 @@ macro_rules! names {
     };
 }
 
-names! {
+action_names! {
     StartBroker "start-broker" StopBroker "stop-broker" RepairDirectory "repair-directory"
     WaitFor "wait" Inspect "inspect-broker" Drain "drain-broker" Abandon "abandon-partition"
     ElectUnclean "elect-unclean" ElectPreferred "elect-preferred"
@@ -149,7 +158,7 @@ impl From<Action> for Remedy {
 }
 
 impl Remedy {
-    /// Messages with `acks=1` may be on that broker only.
+    /// The remedy to stop a sick broker. Messages written with `acks=1` may be on that broker only.
     pub(super) fn stop_of_sick(id: i32) -> Self {
         Self {
             may_lose: MayLose::LastMessages,
@@ -157,6 +166,7 @@ impl Remedy {
         }
     }
 
+    /// The advice in words. For an action that is just a command, it only introduces the command.
     pub fn sentence(&self) -> String {
         let risk = match self.may_lose {
             MayLose::Nothing => "",
@@ -164,18 +174,19 @@ impl Remedy {
             MayLose::Messages => " for an unclean election, which can lose messages",
             MayLose::All => ". All messages are lost",
         };
-        let data = if self.needs_data {
+        let with_data = if self.needs_data {
             " with its data"
         } else {
             ""
         };
+
         match &self.action {
-            Action::StartBroker(id) => format!("Start broker {id}{data}{risk}."),
+            Action::StartBroker(id) => format!("Start broker {id}{with_data}{risk}."),
             Action::StopBroker(id) if !risk.is_empty() => format!("Stop broker {id} now{risk}."),
             Action::StopBroker(id) => format!("Stop broker {id} now, before it becomes leader."),
             Action::Inspect(id) => format!("Check broker {id}: see the finding about it."),
             Action::RepairDirectory(id) => {
-                format!("Repair the log directory of broker {id} and restart it{data}{risk}.")
+                format!("Repair the log directory of broker {id} and restart it{with_data}{risk}.")
             }
             Action::WaitFor(id) if self.may_lose == MayLose::Messages => {
                 format!("Wait for broker {id}, and check its log. Its election can lose messages.")

@@ -1,9 +1,9 @@
 //! Which changes of a topic's or a broker's config can erase messages.
 
-/// The configs of a topic that keep more messages with a higher value. Each has the value with
-/// which it erases nothing. `local.retention.ms` and `local.retention.bytes` are not among them: a
-/// broker applies those only to segments that it has copied to remote storage.
-const LIMITS: [(&str, i64); 5] = [
+/// The topic configs that keep more messages with a higher value, each with the value at which it
+/// erases nothing. `local.retention.ms` and `local.retention.bytes` are not among them: a broker
+/// applies those only to segments that it has copied to remote storage.
+const RETENTION_LIMITS: [(&str, i64); 5] = [
     ("retention.ms", UNLIMITED),
     ("retention.bytes", UNLIMITED),
     ("delete.retention.ms", i64::MAX),
@@ -14,13 +14,15 @@ pub const UNLIMITED: i64 = -1;
 
 const CLEANUP_POLICY: &str = "cleanup.policy";
 
-/// The name at a topic for a broker's config, as far as this file knows the config.
+/// The name of the topic config for which a broker config is the default, such as `retention.ms`
+/// for `log.retention.ms`. This is correct only for the configs that this module deals with.
 pub(super) fn topic_key(key: &str) -> &str {
     let key = key.strip_prefix("log.").unwrap_or(key);
     key.strip_prefix("cleaner.").unwrap_or(key)
 }
 
-/// A limit as a number that grows with the messages that it keeps.
+/// Parses a retention limit, so that a higher number keeps more messages. `None` if it is invalid
+/// or depends on another config.
 pub(crate) fn limit(text: &str) -> Option<i64> {
     match text.trim().parse::<i64>().ok()? {
         UNLIMITED => Some(i64::MAX),
@@ -31,8 +33,10 @@ pub(crate) fn limit(text: &str) -> Option<i64> {
 
 /// The value with which a limit erases nothing; `None` for a config that is no such limit.
 pub(crate) fn unlimited_value(key: &str) -> Option<i64> {
-    let found = LIMITS.iter().find(|(name, _)| *name == topic_key(key));
-    found.map(|(_, value)| *value)
+    let entry = RETENTION_LIMITS
+        .iter()
+        .find(|(name, _)| *name == topic_key(key));
+    entry.map(|(_, value)| *value)
 }
 
 /// Whether a change from `before` to `after` can erase messages. `None` is a value that kraftd has

@@ -1,24 +1,27 @@
-//! One command in place of the same remedy for each partition of a topic.
+//! Merges the same remedy for several partitions of a topic into one command.
 
 use kraftd_core::types::format::{count, examples};
 
 use super::{Action, Bootstrap, MayLose, Remedy};
 use crate::facts::listed::PartitionName;
 
-/// The partitions of one run of a tool, well below the records that one request may write.
-const BATCH: usize = 1_000;
+/// The most partitions in one run of a tool. That is well below the number of records that one
+/// request may write.
+const PARTITIONS_PER_COMMAND: usize = 1_000;
 
-/// Remedies of one kind and one risk, for several partitions.
+/// The remedies of several partitions that have the same action and the same risk.
 pub struct Shared<'a> {
+    /// The first of the remedies, which stands for the action and the risk of all.
     pub first: &'a Remedy,
-    /// Each with its new replicas, if it gets any.
+    /// The partitions, each with its new replicas if the action gives it any.
     pub partitions: Vec<(&'a PartitionName, Vec<i32>)>,
 }
 
 impl<'a> Shared<'a> {
-    /// `remedies` are of one topic, which has so many `offline` partitions.
-    pub fn find(remedies: impl Iterator<Item = &'a Remedy>, offline: usize) -> Vec<Self> {
-        let mut found = Vec::<Self>::new();
+    /// Groups those `remedies` that one command can carry out. They all belong to one topic, which
+    /// has `offline_count` offline partitions.
+    pub fn find(remedies: impl Iterator<Item = &'a Remedy>, offline_count: usize) -> Vec<Self> {
+        let mut groups = Vec::<Self>::new();
         for remedy in remedies {
             let entry = match &remedy.action {
                 Action::Abandon(name, ids) => (name, ids.clone()),
@@ -27,55 +30,61 @@ impl<'a> Shared<'a> {
                 }
                 _ => continue,
             };
-            match found.iter_mut().find(|it| it.covers(remedy)) {
-                Some(shared) => shared.partitions.push(entry),
-                None => found.push(Self {
+            match groups.iter_mut().find(|group| group.covers(remedy)) {
+                Some(group) => group.partitions.push(entry),
+                None => groups.push(Self {
                     first: remedy,
                     partitions: vec![entry],
                 }),
             }
         }
-        // `kraftd elect` takes one partition or all.
-        found.retain(|it| {
-            it.partitions.len() > 1 && (!it.elects() || it.partitions.len() == offline)
+
+        // `kraftd elect` takes either one partition or all offline partitions of the topic.
+        groups.retain(|group| {
+            group.partitions.len() > 1
+                && (!group.is_election() || group.partitions.len() == offline_count)
         });
-        found
+        groups
     }
 
-    const fn elects(&self) -> bool {
+    const fn is_election(&self) -> bool {
         matches!(self.first.action, Action::ElectUnclean(..))
     }
 
+    /// Whether `remedy` has the same action and risk as this group.
     pub fn covers(&self, remedy: &Remedy) -> bool {
-        (self.first.action.name(), self.first.may_lose) == (remedy.action.name(), remedy.may_lose)
+        self.first.action.name() == remedy.action.name() && self.first.may_lose == remedy.may_lose
     }
 
     pub fn sentence(&self) -> String {
-        let names = Vec::from_iter(self.partitions.iter().map(|it| it.0));
-        let (total, names) = (
-            count(names.len(), "partition"),
-            examples(&names, names.len()),
-        );
-        match self.elects() {
-            true => format!(
+        let names = Vec::from_iter(self.partitions.iter().map(|(name, _)| *name));
+        let total = count(names.len(), "partition");
+        let names = examples(&names, names.len());
+
+        if self.is_election() {
+            format!(
                 "As a last resort, elect the most complete replicas of {total} at once: {names}. \
                  Messages that these replicas lack are lost."
-            ),
-            false => format!(
+            )
+        } else {
+            format!(
                 "If none of their replicas returns, recreate {total} empty, all at once: {names}. \
                  All their messages are lost."
-            ),
+            )
         }
     }
 
-    pub fn command(&self, at: Bootstrap<'_>) -> Option<String> {
-        if self.elects() {
-            let topic = &self.partitions.first()?.0.topic;
-            return Some(at.elect_topic(topic).ok()?.to_string());
+    pub fn command(&self, bootstrap: Bootstrap<'_>) -> Option<String> {
+        if self.is_election() {
+            let (first_partition, _) = self.partitions.first()?;
+            let election = bootstrap.elect_topic(&first_partition.topic).ok()?;
+            return Some(election.to_string());
         }
+
         let mut lines = Vec::new();
-        for batch in self.partitions.chunks(BATCH) {
-            lines.extend(at.abandon_all(batch).ok()?.map(|it| it.to_string()));
+        for batch in self.partitions.chunks(PARTITIONS_PER_COMMAND) {
+            let commands = bootstrap.abandon_all(batch).ok()?;
+            lines.extend(commands.map(|command| command.to_string()));
         }
         Some(lines.join(" && "))
     }
