@@ -1,4 +1,5 @@
-//! The brokers that crash detection spares, because a topic allows unclean elections.
+//! The brokers to which crash detection does not apply, because they have a replica of a topic that
+//! allows unclean elections.
 
 use std::collections::BTreeSet;
 
@@ -7,30 +8,38 @@ use kraftd_core::controller::safeguards::exempting_partitions;
 use kraftd_core::image::Image;
 use kraftd_core::types::format::{form, list};
 
-/// So many ids fit into a controller's report.
+/// The most broker ids that are named, so that the text fits into a controller's report.
 const NAMED_MAX: usize = 100;
 
+/// The brokers that are exempt from crash detection, and a topic that causes it.
 pub struct Exemption {
     brokers: BTreeSet<i32>,
-    /// The first of the topics by name, so that all voters name the same one.
+    /// The alphabetically first of the causing topics, so that all voters name the same one.
     topic: String,
 }
 
 impl Exemption {
-    pub(super) const CHOICE: &str = "An earlier failover could lose messages in such a topic: see \
-        docs/guide/protections.md#on-by-default";
+    pub(super) const RATIONALE: &str = "An earlier failover could lose messages in such a topic: \
+        see docs/guide/protections.md#on-by-default";
 
-    /// `None` if no broker is exempt. Reads the partitions of the topics with unclean elections.
+    /// Returns `None` if no broker is exempt. This reads all partitions of the topics that allow
+    /// unclean elections.
     pub fn find(image: &Image, settings: &Settings) -> Option<Self> {
         let mut brokers = BTreeSet::new();
-        let topic = exempting_partitions(image, settings)
-            .inspect(|found| brokers.extend(found.state.replicas()))
-            .map(|found| found.topic.name())
-            .min()?
-            .to_owned();
+        let mut first_topic: Option<&str> = None;
+        for partition in exempting_partitions(image, settings) {
+            brokers.extend(partition.state.replicas());
+            let name = partition.topic.name();
+            if first_topic.is_none_or(|first| name < first) {
+                first_topic = Some(name);
+            }
+        }
+
+        let topic = first_topic?.to_owned();
         Some(Self { brokers, topic })
     }
 
+    /// Says which brokers are exempt, and why.
     pub(super) fn clause(&self) -> String {
         let count = self.brokers.len();
         format!(

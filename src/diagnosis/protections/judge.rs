@@ -1,4 +1,5 @@
-//! Which protections one controller has, by its settings and by its trials at the brokers.
+//! Decides which protections are on at one controller. That depends on its config, and on its
+//! trials: the requests with which it tests its access to each broker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,78 +20,95 @@ use kraftd_core::types::quote;
 
 use super::doubts::Doubts;
 use super::exemption::Exemption;
-use super::rights::{self, Rights};
+use super::rights::{self, PermissionAdvisor};
 use crate::Check;
 use crate::facts::meter::GROUP_PREFIX;
 use crate::facts::subject;
 
-/// The brokers with replicas whose disk the controller could not recognize. Reads all partitions.
+/// The brokers with a replica that has no directory id, so that the controller could not notice a
+/// new disk. A broker with exactly one log directory needs no such ids. This reads all partitions.
 pub fn without_directory_ids(image: &Image) -> Vec<i32> {
     let brokers = image.brokers().values();
-    let several = brokers.filter(|broker| broker.directories.len() != 1);
-    let mut open = Vec::from_iter(several.map(|broker| broker.id.0));
-    let mut found = Vec::new();
-    for partition in image
-        .partitions()
-        .take(if open.is_empty() { 0 } else { usize::MAX })
-    {
-        let (ids, places) = (partition.state.replicas(), partition.state.directories());
-        for (id, _) in ids
-            .iter()
-            .zip(places.iter())
-            .filter(|(_, place)| **place == DIR_MIGRATING)
-        {
-            found.extend(open.extract_if(.., |other| other == id));
+    let needing_ids = brokers.filter(|broker| broker.directories.len() != 1);
+    let mut candidates = Vec::from_iter(needing_ids.map(|broker| broker.id.0));
+    if candidates.is_empty() {
+        return Vec::new();
+    }
+
+    let mut without_ids = Vec::new();
+    for partition in image.partitions() {
+        let directories = partition.state.directories();
+        for (id, directory) in partition.state.replicas().iter().zip(directories.iter()) {
+            if *directory == DIR_MIGRATING {
+                without_ids.extend(candidates.extract_if(.., |candidate| candidate == id));
+            }
         }
     }
-    found.sort_unstable();
-    found
+    without_ids.sort_unstable();
+    without_ids
 }
 
-const SAME_MODE: &str = "Give all voters the same release and the same kraftd.protections.enable: \
-    see docs/guide/switch.md";
+const SAME_MODE_REMEDY: &str = "Give all voters the same release and the same \
+    kraftd.protections.enable: see docs/guide/switch.md";
 
-/// Why a protection is not on.
-struct Lack {
+/// Why a protection is not on, and how to turn it on.
+struct Shortfall {
     force: Force,
     reason: String,
     remedy: String,
 }
 
-/// What a protection that is on does not cover. It is advice, and changes no exit code.
+/// What a protection does not cover, although it is on. This is advice, and changes no exit code.
 #[derive(Default)]
-struct Limit {
+struct Limitation {
     reason: String,
     remedy: String,
 }
 
-type Checked = Result<(), Lack>;
+/// `Ok` if a condition of a protection is met.
+type CheckResult = Result<(), Shortfall>;
 
-fn lack(force: Force, reason: impl Into<String>, remedy: impl Into<String>) -> Checked {
-    let (reason, remedy) = (reason.into(), remedy.into());
-    Err(Lack {
+fn not_on(force: Force, reason: impl Into<String>, remedy: impl Into<String>) -> CheckResult {
+    Err(Shortfall {
         force,
-        reason,
-        remedy,
+        reason: reason.into(),
+        remedy: remedy.into(),
     })
 }
 
-/// What one controller knows.
+/// Passes if the operator has enabled an optional protection. `setting` says how to enable it.
+fn check_enabled(is_enabled: bool, setting: &str) -> CheckResult {
+    if is_enabled {
+        return Ok(());
+    }
+    not_on(Force::Unused, "it is optional", format!("Set {setting}."))
+}
+
+/// Whether a protection needs READ on the topics, or does without it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TopicRead {
+    Needed,
+    NotNeeded,
+}
+
+/// The facts from which one controller decides which of its protections are on.
 pub struct Means<'a> {
     pub policy: SafeguardPolicy<'a>,
-    /// Of the login at the brokers, if it has a name.
+    /// The user name with which the controller authenticates at the brokers, if it is known.
     pub user: Option<&'a str>,
-    /// Those of this controller.
+    /// The static config of this controller's authorizer, if it has one.
     pub authorizer: Option<&'a AuthorizerRules>,
-    /// By broker. A broker without an entry was not tried yet.
+    /// The result of testing each broker, by broker id. A broker without an entry is not tested
+    /// yet.
     pub trials: &'a BTreeMap<i32, Trial>,
     pub doubts: &'a Doubts,
-    /// The result of [`without_directory_ids`].
+    /// The brokers with a replica that has no directory id, from [`without_directory_ids`].
     pub without_ids: &'a [i32],
     pub exemption: Option<&'a Exemption>,
 }
 
 impl Means<'_> {
+    /// The state of each protection, in the order of [`Protection::ALL`].
     pub fn standings(&self) -> Vec<Standing> {
         Vec::from_iter(Protection::ALL.map(|protection| self.standing(protection)))
     }
@@ -105,42 +123,46 @@ impl Means<'_> {
 
         match self.check(protection) {
             Ok(()) => {
-                let limit = self.limit(protection).unwrap_or_default();
-                standing(Force::On, limit.reason, limit.remedy)
+                let limitation = self.limitation(protection).unwrap_or_default();
+                standing(Force::On, limitation.reason, limitation.remedy)
             }
-            Err(_) if self.is_declined(protection) => {
+            Err(_) if self.is_opted_out(protection) => {
                 let reason = format!("{PROTECTIONS}=false");
-                standing(Force::Unused, reason, SAME_MODE.to_owned())
+                standing(Force::Unused, reason, SAME_MODE_REMEDY.to_owned())
             }
-            Err(lack) => standing(lack.force, lack.reason, lack.remedy),
+            Err(shortfall) => standing(shortfall.force, shortfall.reason, shortfall.remedy),
         }
     }
 
-    fn limit(&self, protection: Protection) -> Option<Limit> {
+    fn limitation(&self, protection: Protection) -> Option<Limitation> {
         match protection {
-            Protection::CrashDetection => self.exemption.map(|exemption| Limit {
+            Protection::CrashDetection => self.exemption.map(|exemption| Limitation {
                 reason: exemption.clause(),
-                remedy: Exemption::CHOICE.to_owned(),
+                remedy: Exemption::RATIONALE.to_owned(),
             }),
-            // Each remedy ends with a command, so it has a line of its own.
+            // Each remedy ends with a command, so the remedies are joined by a line break.
             Protection::OutageReport => {
-                let limits = [self.denied_topic_configs(), self.denied_probe_groups()];
-                limits.into_iter().flatten().reduce(|first, second| Limit {
-                    reason: format!("{}, and {}", first.reason, second.reason),
-                    remedy: format!("{}\n{}", first.remedy, second.remedy),
-                })
+                let limitations = [self.denied_topic_configs(), self.denied_probe_groups()];
+                limitations
+                    .into_iter()
+                    .flatten()
+                    .reduce(|first, second| Limitation {
+                        reason: format!("{}, and {}", first.reason, second.reason),
+                        remedy: format!("{}\n{}", first.remedy, second.remedy),
+                    })
             }
             _ => None,
         }
     }
 
-    fn denied_topic_configs(&self) -> Option<Limit> {
+    /// The limitation if brokers deny DESCRIBE_CONFIGS on topics, which `setting-diverged` needs.
+    fn denied_topic_configs(&self) -> Option<Limitation> {
         let image = self.policy.image;
         let denials = self.trials().flat_map(|trial| &trial.denied_to_checks);
         let names = denials.flat_map(|denied| &denied.topics);
         let mut topics = BTreeSet::from_iter(names.map(String::as_str));
 
-        // The trial can be a minute older than an ACL that the operator has added.
+        // The access test can be a minute older than an ACL that the operator has added.
         topics.retain(|topic| {
             image.topic_by_name(topic).is_some()
                 && !rights::may_describe_configs(image.acls(), self.user, topic)
@@ -155,11 +177,14 @@ impl Means<'_> {
             form(topics.len(), "topic", "topics"),
             examples(&Vec::from_iter(&topics), topics.len())
         );
-        let remedy = self.allow(|rights| rights.for_topics(Operation::DescribeConfigs, &topics));
-        Some(Limit { reason, remedy })
+        let remedy = self
+            .acl_remedy(|advisor| advisor.remedy_for_topics(Operation::DescribeConfigs, &topics));
+        Some(Limitation { reason, remedy })
     }
 
-    fn denied_probe_groups(&self) -> Option<Limit> {
+    /// The limitation if brokers deny DESCRIBE on the groups with which `coordinator-failed` probes
+    /// them.
+    fn denied_probe_groups(&self) -> Option<Limitation> {
         let mut denials = self.trials().flat_map(|trial| &trial.denied_to_checks);
         let group = denials.find_map(|denied| denied.group)?;
         if rights::may_describe_group(self.policy.image.acls(), self.user, group) {
@@ -170,21 +195,24 @@ impl Means<'_> {
             "the check {} lacks DESCRIBE on the groups with the prefix {GROUP_PREFIX}",
             Check::CoordinatorFailed
         );
-        let remedy = self.allow(|rights| rights.for_probe_groups());
-        Some(Limit { reason, remedy })
+        let remedy = self.acl_remedy(|advisor| advisor.remedy_for_probe_groups());
+        Some(Limitation { reason, remedy })
     }
 
-    /// With Java's elections, the operator expects only what a further key asks for.
-    fn is_declined(&self, protection: Protection) -> bool {
+    /// Whether the operator has turned the protections off, and has not asked for this one through
+    /// its own config.
+    fn is_opted_out(&self, protection: Protection) -> bool {
         let policy = self.policy;
         let keys = [BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER];
-        let has_login = keys.into_iter().any(|key| policy.value(key).is_some());
+        let has_broker_client_config = keys.into_iter().any(|key| policy.value(key).is_some());
         let is_requested = match protection {
             Protection::BestCopy => policy.compare_ms() > 0,
             Protection::CrashDetection => policy.detects_crashes(),
             Protection::ReplacedDisks => policy.trusted_disks().0 == Some(""),
             Protection::SickReport | Protection::OutageReport => {
-                has_login && policy.sends_queries() && policy.sick_action() != SickBrokerAction::Off
+                has_broker_client_config
+                    && policy.sends_queries()
+                    && policy.sick_action() != SickBrokerAction::Off
             }
             Protection::SickFailover | Protection::ShutdownGuard | Protection::ProtectedTopics => {
                 true
@@ -193,110 +221,120 @@ impl Means<'_> {
         !policy.protections_enabled() && !is_requested
     }
 
-    fn check(&self, protection: Protection) -> Checked {
+    /// Decides whether a protection is on, by the conditions that it needs.
+    fn check(&self, protection: Protection) -> CheckResult {
         let policy = self.policy;
-        let chosen = |is_set: bool, line: String| match is_set {
-            true => Ok(()),
-            false => lack(Force::Unused, "it is optional", format!("Set {line}.")),
-        };
         match protection {
             Protection::BestCopy => {
-                self.check_key(COMPARE_MS, policy.compare_ms() > 0)?;
-                self.check_logs(true)
+                self.check_config(COMPARE_MS, policy.compare_ms() > 0)?;
+                self.check_log_queries(TopicRead::Needed)
             }
-            Protection::CrashDetection => self.check_ports(),
-            Protection::ReplacedDisks => self.check_directories(),
-            Protection::SickReport => self.check_watch(true),
-            Protection::OutageReport => self.check_watch(false).and_then(|()| self.check_disks()),
+            Protection::CrashDetection => self.check_crash_detection(),
+            Protection::ReplacedDisks => self.check_replaced_disks(),
+            Protection::SickReport => self.check_broker_monitoring(TopicRead::Needed),
+            Protection::OutageReport => {
+                self.check_broker_monitoring(TopicRead::NotNeeded)?;
+                self.check_cluster_access()
+            }
             Protection::SickFailover => {
-                let line = format!("{SICK_ACTION}=failover");
-                chosen(policy.sick_action() == SickBrokerAction::Failover, line)?;
-                self.check_watch(true)
+                let is_enabled = policy.sick_action() == SickBrokerAction::Failover;
+                check_enabled(is_enabled, &format!("{SICK_ACTION}=failover"))?;
+                self.check_broker_monitoring(TopicRead::Needed)
             }
-            Protection::ShutdownGuard => chosen(
-                policy.shutdown_guard_ms() > 0,
-                format!("{SHUTDOWN_GUARD}=120000"),
-            ),
-            Protection::ProtectedTopics => chosen(
-                policy
-                    .value(PROTECTED_TOPICS)
-                    .is_some_and(|list| !list.is_empty()),
-                format!("{PROTECTED_TOPICS} to patterns such as prod-.*"),
-            ),
+            Protection::ShutdownGuard => {
+                let is_enabled = policy.shutdown_guard_ms() > 0;
+                check_enabled(is_enabled, &format!("{SHUTDOWN_GUARD}=120000"))
+            }
+            Protection::ProtectedTopics => {
+                let patterns = policy.value(PROTECTED_TOPICS);
+                check_enabled(
+                    patterns.is_some_and(|patterns| !patterns.is_empty()),
+                    &format!("{PROTECTED_TOPICS} to patterns such as prod-.*"),
+                )
+            }
         }
     }
 
-    /// Fails if the key has the value that turns a protection off.
-    fn check_key(&self, key: &str, is_on: bool) -> Checked {
+    /// Fails unless `is_on`, and then names the config `key` as what turns the protection off.
+    fn check_config(&self, key: &str, is_on: bool) -> CheckResult {
+        if is_on {
+            return Ok(());
+        }
+
         let value = quote(self.policy.value(key).unwrap_or_default());
         let remedy = format!(
             "Remove {key} from server.properties, or with kafka-configs.sh if it \
             is a dynamic config."
         );
-        match is_on {
-            true => Ok(()),
-            false => lack(Force::Off, format!("{key}={value}"), remedy),
-        }
+        not_on(Force::Off, format!("{key}={value}"), remedy)
     }
 
-    fn active(&self) -> impl Iterator<Item = i32> {
+    fn active_brokers(&self) -> impl Iterator<Item = i32> {
         let brokers = self.policy.image.brokers().values();
         brokers
             .filter(|broker| broker.is_active())
             .map(|broker| broker.id.0)
     }
 
-    /// The running brokers whose trials have this result.
-    fn brokers_with(&self, holds: impl Fn(&Trial) -> bool) -> Vec<i32> {
+    /// The active brokers whose access test has a result that satisfies `predicate`.
+    fn brokers_with(&self, predicate: impl Fn(&Trial) -> bool) -> Vec<i32> {
         Vec::from_iter(
-            self.active()
-                .filter(|id| self.trials.get(id).is_some_and(&holds)),
+            self.active_brokers()
+                .filter(|id| self.trials.get(id).is_some_and(&predicate)),
         )
     }
 
-    fn check_tried(&self, has_result: impl Fn(&Trial) -> bool) -> Checked {
-        let is_open = |id: &i32| !self.trials.get(id).is_some_and(&has_result);
-        match Vec::from_iter(self.active().filter(is_open)).as_slice() {
-            _ if self.active().next().is_none() => lack(Force::Unknown, "no broker is running", ""),
-            [] => Ok(()),
-            ids => lack(
-                Force::Unknown,
-                format!("{} not responded yet", brokers_have(ids)),
-                "",
-            ),
+    /// The state is unknown until the access test at each active broker has the result that is
+    /// needed.
+    fn check_all_brokers_tried(&self, has_result: impl Fn(&Trial) -> bool) -> CheckResult {
+        if self.active_brokers().next().is_none() {
+            return not_on(Force::Unknown, "no broker is running", "");
         }
+
+        let lacks_result = |id: &i32| !self.trials.get(id).is_some_and(&has_result);
+        let untried = Vec::from_iter(self.active_brokers().filter(lacks_result));
+        if untried.is_empty() {
+            return Ok(());
+        }
+        let reason = format!("{} not responded yet", brokers_have(&untried));
+        not_on(Force::Unknown, reason, "")
     }
 
-    fn check_ports(&self) -> Checked {
-        self.check_key(CRASH_DETECTION, self.policy.detects_crashes())?;
-        let closed = self.brokers_with(|trial| trial.has_open_port == Some(false));
-        if !closed.is_empty() {
+    /// Crash detection needs a port of each broker that the controller can connect to.
+    fn check_crash_detection(&self) -> CheckResult {
+        self.check_config(CRASH_DETECTION, self.policy.detects_crashes())?;
+
+        let unreachable = self.brokers_with(|trial| trial.has_open_port == Some(false));
+        if !unreachable.is_empty() {
             let reason = format!(
                 "{} no listener that the controller can reach",
-                brokers_have(&closed)
+                brokers_have(&unreachable)
             );
-            return lack(
+            return not_on(
                 Force::Off,
                 reason,
                 "Let the controller connect to one advertised listener of each broker.",
             );
         }
-        self.check_tried(|trial| trial.has_open_port.is_some())
+        self.check_all_brokers_tried(|trial| trial.has_open_port.is_some())
     }
 
-    fn check_directories(&self) -> Checked {
-        self.check_key(
+    /// The protection against replaced disks needs a directory id for each replica, and no config
+    /// that lets an empty replica lead.
+    fn check_replaced_disks(&self) -> CheckResult {
+        self.check_config(
             TRUSTED_DISKS,
             self.policy.trusted_disks().0.is_none_or(str::is_empty),
         )?;
         let unclean = self.policy.value(UNCLEAN);
-        self.check_key(
+        self.check_config(
             UNCLEAN,
             unclean.is_none_or(|text| !text.eq_ignore_ascii_case("true")),
         )?;
+
         if !metadata_version(self.policy.image).directory_assignment() {
             let remedy = "Upgrade metadata.version to 3.7-IV2 or newer.";
-            return lack(Force::Off, "the metadata has no directory ids", remedy);
+            return not_on(Force::Off, "the metadata has no directory ids", remedy);
         }
         if self.without_ids.is_empty() {
             return Ok(());
@@ -305,88 +343,107 @@ impl Means<'_> {
             "{} replicas without a directory id",
             brokers_have(self.without_ids)
         );
-        lack(Force::Off, reason, "Restart these brokers, one at a time.")
+        not_on(Force::Off, reason, "Restart these brokers, one at a time.")
     }
 
-    fn check_watch(&self, needs_read: bool) -> Checked {
-        self.check_key(
+    /// The monitoring of brokers must not be turned off, and its queries must work.
+    fn check_broker_monitoring(&self, topic_read: TopicRead) -> CheckResult {
+        self.check_config(
             SICK_ACTION,
             self.policy.sick_action() != SickBrokerAction::Off,
         )?;
-        self.check_logs(needs_read)
+        self.check_log_queries(topic_read)
     }
 
-    fn check_logs(&self, needs_read: bool) -> Checked {
-        self.check_key(COMPARE_MS, self.policy.sends_queries())?;
-        let obstacles = self.trials().filter_map(|trial| trial.obstacle.as_ref());
-        let counts = |obstacle: &&Obstacle| needs_read || !matches!(obstacle, Obstacle::NoRead(_));
-        if let Some(first) = { obstacles }.find(counts) {
+    /// The controller must be able to query the logs on each active broker.
+    fn check_log_queries(&self, topic_read: TopicRead) -> CheckResult {
+        self.check_config(COMPARE_MS, self.policy.sends_queries())?;
+
+        // Report the first obstacle, together with all brokers that have one of the same kind.
+        let mut obstacles = self.trials().filter_map(|trial| trial.obstacle.as_ref());
+        let matters = |obstacle: &&Obstacle| {
+            topic_read == TopicRead::Needed || !matches!(obstacle, Obstacle::NoRead(_))
+        };
+        if let Some(first) = obstacles.find(matters) {
             let kind = Some(std::mem::discriminant(first));
-            let same = |trial: &Trial| trial.obstacle.as_ref().map(std::mem::discriminant) == kind;
-            return self.explain(first, &brokers_have(&self.brokers_with(same)));
+            let has_same_kind =
+                |trial: &Trial| trial.obstacle.as_ref().map(std::mem::discriminant) == kind;
+            return self.explain_obstacle(first, &brokers_have(&self.brokers_with(has_same_kind)));
         }
-        self.check_tried(|_| true)?;
+
+        // The lack of an obstacle proves nothing until a broker has been asked about a topic.
+        self.check_all_brokers_tried(|_| true)?;
         let has_answered = |trial: &Trial| trial.has_read == Some(true) || trial.obstacle.is_some();
-        match self.brokers_with(has_answered).is_empty() {
-            true => lack(
+        if self.brokers_with(has_answered).is_empty() {
+            return not_on(
                 Force::Unknown,
                 "there is no topic with a leader on which to test the permissions",
                 "Create a topic, or wait until one has a leader.",
-            ),
-            // Only READ is denied, which this protection does not need.
-            false if self.trials().any(|trial| trial.obstacle.is_some()) => Ok(()),
-            false => self.check_doubts(),
+            );
         }
+
+        // Any remaining obstacle is a denied READ, which this protection does not need.
+        if self.trials().any(|trial| trial.obstacle.is_some()) {
+            return Ok(());
+        }
+        self.check_current_acls_tried()
     }
 
-    fn check_doubts(&self) -> Checked {
-        let what = match self.doubts.untried(self.trials).max() {
+    /// The state is unknown while ACLs or credentials have changed that no access test has covered
+    /// since.
+    fn check_current_acls_tried(&self) -> CheckResult {
+        let untested = match self.doubts.untried(self.trials).max() {
             None => return Ok(()),
             Some(None) => "its credentials".to_owned(),
             Some(Some(topic)) => format!("the topic {topic}"),
         };
-        let reason = format!("the controller has not tested {what} with the current ACLs yet");
+        let reason = format!("the controller has not tested {untested} with the current ACLs yet");
         let remedy = "Try again in a few seconds. Only a topic with a leader can be tested.";
-        lack(Force::Unknown, reason, remedy)
+        not_on(Force::Unknown, reason, remedy)
     }
 
-    fn check_disks(&self) -> Checked {
+    /// Each broker must let the controller describe its log directories and its config.
+    fn check_cluster_access(&self) -> CheckResult {
         let denying = self.brokers_with(Trial::denies_cluster);
         if !denying.is_empty() {
             let reason = format!(
                 "{} denied the controller DESCRIBE or DESCRIBE_CONFIGS on the cluster",
                 brokers_have(&denying)
             );
-            return lack(
+            return not_on(
                 Force::Off,
                 reason,
-                self.allow(|rights| rights.for_cluster()),
+                self.acl_remedy(|advisor| advisor.remedy_for_cluster()),
             );
         }
-        self.check_tried(|trial| trial.shows_disks.is_some())
+        self.check_all_brokers_tried(|trial| trial.shows_disks.is_some())
     }
 
-    /// A right for clients without a login would be a right for everyone.
-    fn allow(&self, remedy: impl FnOnce(&Rights<'_>) -> String) -> String {
+    /// The fix for a denied permission. `remedy` writes the advice about ACLs.
+    fn acl_remedy(&self, remedy: impl FnOnce(&PermissionAdvisor<'_>) -> String) -> String {
+        // An ACL for a client without credentials would be an ACL for everyone.
         if self.policy.value(BROKER_CLIENT_CONFIG).is_none() {
-            return login_remedy();
+            return credentials_remedy();
         }
-        remedy(&Rights {
+        remedy(&PermissionAdvisor {
             acls: self.policy.image.acls(),
             user: self.user,
-            is_closed: rights::is_closed(self.authorizer, self.trials()),
+            denies_without_acl: rights::denies_without_acl(self.authorizer, self.trials()),
         })
     }
 
-    /// Those of the running brokers.
+    /// The results of the access tests at the active brokers.
     fn trials(&self) -> impl Iterator<Item = &Trial> {
-        self.active().filter_map(|id| self.trials.get(&id))
+        self.active_brokers().filter_map(|id| self.trials.get(&id))
     }
 
-    /// `who` ends with "has" or "have".
-    fn explain(&self, obstacle: &Obstacle, who: &str) -> Checked {
-        let (what, remedy) = match (obstacle, self.policy.value(BROKER_CLIENT_LISTENER)) {
-            (Obstacle::NoListener, None) => ("no PLAINTEXT listener".to_owned(), login_remedy()),
+    /// Turns an obstacle into a reason and a fix. `who` names the brokers, as in "brokers 1, 2
+    /// have".
+    fn explain_obstacle(&self, obstacle: &Obstacle, who: &str) -> CheckResult {
+        let (problem, remedy) = match (obstacle, self.policy.value(BROKER_CLIENT_LISTENER)) {
+            (Obstacle::NoListener, None) => {
+                ("no PLAINTEXT listener".to_owned(), credentials_remedy())
+            }
             (Obstacle::NoListener, Some(name)) => (
                 format!(
                     "no listener {} with the security.protocol of the controller's client config",
@@ -412,7 +469,7 @@ impl Means<'_> {
             ),
             (Obstacle::Query(QueryFailure::Unidentified), _) => (
                 "denied the controller DESCRIBE_CONFIGS on the cluster".to_owned(),
-                self.allow(|rights| rights.for_cluster()),
+                self.acl_remedy(|advisor| advisor.remedy_for_cluster()),
             ),
             (Obstacle::Query(QueryFailure::Failed(why)), _) => (
                 format!("not responded to the controller ({why})"),
@@ -425,15 +482,16 @@ impl Means<'_> {
                 let noun = form(topics.len(), "topic", "topics");
                 (
                     format!("denied the controller READ on the {noun} {names}"),
-                    self.allow(|rights| rights.for_topics(Operation::Read, &topics)),
+                    self.acl_remedy(|advisor| advisor.remedy_for_topics(Operation::Read, &topics)),
                 )
             }
         };
-        lack(Force::Off, format!("{who} {what}"), remedy)
+
+        not_on(Force::Off, format!("{who} {problem}"), remedy)
     }
 }
 
-fn login_remedy() -> String {
+fn credentials_remedy() -> String {
     format!(
         "Give the controller credentials for the brokers: set {BROKER_CLIENT_LISTENER} and \
          {BROKER_CLIENT_CONFIG} in its server.properties, and restart it. See \
@@ -441,7 +499,7 @@ fn login_remedy() -> String {
     )
 }
 
-/// Within a sentence.
+/// "broker 1 has" or "brokers 1, 2 have", in lower case for use within a sentence.
 fn brokers_have(ids: &[i32]) -> String {
     subject::brokers_have(ids).to_lowercase()
 }

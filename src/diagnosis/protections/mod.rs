@@ -1,4 +1,5 @@
-//! Which protections are in force at each voter. Any of them can lead after a failover.
+//! `kraftd protections`: which protections are on at each voter. All voters matter, because any of
+//! them can become the active controller.
 
 pub mod doubts;
 pub mod exemption;
@@ -18,41 +19,43 @@ use super::facts::quorum::QuorumView;
 use super::facts::subject::Subject;
 use super::finding::Finding;
 
-const SWITCH: &str = "Switch it to kraftd: see docs/guide/switch.md";
+const SWITCH_TO_KRAFTD: &str = "Switch it to kraftd: see docs/guide/switch.md";
 
-/// A standing for each voter and each protection.
+/// The state of each protection at each voter.
 pub struct Table {
+    /// For each voter, the state of its protections in the order of [`Protection::ALL`].
     pub columns: BTreeMap<NodeId, Vec<Standing>>,
     java_voters: BTreeSet<NodeId>,
 }
 
-/// The voters that lack some protections for one reason.
+/// Protections that the same voters lack, or have only in part, for the same reason.
 pub struct Gap<'a> {
+    /// The state, the reason and the fix, which are the same for all these voters and protections.
     pub example: &'a Standing,
     pub voters: Vec<NodeId>,
     pub protections: Vec<Protection>,
 }
 
 impl Gap<'_> {
-    /// `best-copy is off at voters 1, 2`
+    /// A clause such as `best-copy is off at voters 1, 2`.
     pub fn headline(&self) -> String {
         let names = list(self.protections.iter().map(|protection| protection.name()));
         let verb = form(self.protections.len(), "is", "are");
-        let (force, noun) = (
-            self.example.force.name(),
-            form(self.voters.len(), "voter", "voters"),
-        );
-        format!("{names} {verb} {force} at {noun} {}", list(&self.voters))
+        let state = self.example.force.name();
+        let noun = form(self.voters.len(), "voter", "voters");
+        format!("{names} {verb} {state} at {noun} {}", list(&self.voters))
     }
 }
 
 impl Table {
+    /// Builds the table from what the voters have reported about themselves.
     pub fn of(quorum: &QuorumView) -> Self {
         let column = |id: NodeId| {
             let reported = quorum.protections.get(&id);
+            // These values fill in for each protection that the voter has not reported.
             let (force, reason, remedy) = match reported {
                 _ if quorum.java_voters.contains(&id) => {
-                    (Force::Off, "it runs the Java controller", SWITCH)
+                    (Force::Off, "it runs the Java controller", SWITCH_TO_KRAFTD)
                 }
                 None => (
                     Force::Unknown,
@@ -65,10 +68,11 @@ impl Table {
                     "",
                 ),
             };
+
             Vec::from_iter(Protection::ALL.map(|protection| {
-                let mut own = reported.into_iter().flat_map(|all| all.iter());
-                let found = own.find(|standing| standing.protection == protection);
-                found.cloned().unwrap_or_else(|| Standing {
+                let mut standings = reported.into_iter().flat_map(|standings| standings.iter());
+                let standing = standings.find(|standing| standing.protection == protection);
+                standing.cloned().unwrap_or_else(|| Standing {
                     protection,
                     force,
                     reason: reason.to_owned(),
@@ -78,7 +82,7 @@ impl Table {
         };
 
         let ids = quorum.voters.iter().map(|voter| voter.key.id);
-        // Only kraftd reports standings.
+        // Only kraftd reports its protections, so a voter with a report does not run Java.
         let mut java_voters = BTreeSet::from_iter(quorum.java_voters.iter().copied());
         java_voters.retain(|id| !quorum.protections.contains_key(id));
         Self {
@@ -87,7 +91,7 @@ impl Table {
         }
     }
 
-    /// The table of one voter that runs kraftd.
+    /// The table for a single voter that runs kraftd.
     pub fn of_voter(id: NodeId, standings: Vec<Standing>) -> Self {
         Self {
             columns: [(id, standings)].into(),
@@ -95,35 +99,42 @@ impl Table {
         }
     }
 
+    /// The state of one protection at each voter.
     fn row(&self, protection: Protection) -> impl Iterator<Item = (NodeId, &Standing)> {
         self.columns
             .iter()
             .map(move |(id, column)| (*id, &column[protection as usize]))
     }
 
-    /// Whether all voters that have answered elect as Java does, and one of them runs kraftd.
-    fn has_java_mode(&self) -> bool {
-        let has_declined = |column: &Vec<Standing>| {
-            let mut defaults = column.iter().filter(|own| !own.protection.is_optional());
-            defaults.any(|own| own.force == Force::Unused)
+    /// Whether the operator has turned the protections off for the whole quorum: a kraftd voter
+    /// says so, and each other voter agrees, runs the Java controller, or has not responded.
+    fn is_opted_out(&self) -> bool {
+        let has_opted_out = |column: &Vec<Standing>| {
+            let mut defaults = column
+                .iter()
+                .filter(|standing| !standing.protection.is_optional());
+            defaults.any(|standing| standing.force == Force::Unused)
         };
         let agrees = |(id, column): (&NodeId, &Vec<Standing>)| {
-            let is_silent = column.iter().all(|own| own.force == Force::Unknown);
-            has_declined(column) || self.is_java(*id) || is_silent
+            let is_silent = column
+                .iter()
+                .all(|standing| standing.force == Force::Unknown);
+            has_opted_out(column) || self.is_java(*id) || is_silent
         };
-        self.columns.values().any(has_declined) && self.columns.iter().all(agrees)
+        self.columns.values().any(has_opted_out) && self.columns.iter().all(agrees)
     }
 
-    /// A protection that is no default of the mode counts once any voter has it set.
+    /// Whether all voters should have this protection. One that is not on by default is expected as
+    /// soon as any voter has it on, unless it only reports problems.
     fn is_expected(&self, protection: Protection) -> bool {
-        let is_set = |(_, standing): (_, &Standing)| standing.force == Force::On;
-        let is_default = !protection.is_optional() && !self.has_java_mode();
-        is_default || (!protection.is_report() && self.row(protection).any(is_set))
+        let is_on = |(_, standing): (_, &Standing)| standing.force == Force::On;
+        let is_default = !protection.is_optional() && !self.is_opted_out();
+        is_default || (!protection.is_report() && self.row(protection).any(is_on))
     }
 
-    /// The expected protections that are not on, the worst first.
+    /// The expected protections that are not on. Those whose state is unknown come last.
     pub fn gaps(&self) -> Vec<Gap<'_>> {
-        self.group(|id, standing| match standing.force {
+        self.group_by_reason(|id, standing| match standing.force {
             Force::On => false,
             Force::Off if !self.is_java(id) => true,
             Force::Unknown if !standing.protection.is_optional() => true,
@@ -131,18 +142,24 @@ impl Table {
         })
     }
 
-    /// The protections that are on, but not for everything. They cause no finding.
+    /// The protections that are on, but do not cover everything. They cause no finding.
     pub fn limits(&self) -> Vec<Gap<'_>> {
-        self.group(|_, standing| standing.force == Force::On && !standing.reason.is_empty())
+        self.group_by_reason(|_, standing| {
+            standing.force == Force::On && !standing.reason.is_empty()
+        })
     }
 
-    fn group(&self, is_wanted: impl Fn(NodeId, &Standing) -> bool) -> Vec<Gap<'_>> {
+    /// Groups the cells of the table that `is_wanted` selects, so that each reason is printed once.
+    fn group_by_reason(&self, is_wanted: impl Fn(NodeId, &Standing) -> bool) -> Vec<Gap<'_>> {
         let mut gaps = Vec::<Gap<'_>>::new();
         for protection in Protection::ALL {
-            let mut rest = Vec::from_iter(self.row(protection));
-            rest.retain(|(id, standing)| is_wanted(*id, standing));
-            while let Some(&(_, example)) = rest.first() {
-                let alike = rest.extract_if(.., |(_, other)| other.is_alike(example));
+            let mut ungrouped = Vec::from_iter(self.row(protection));
+            ungrouped.retain(|(id, standing)| is_wanted(*id, standing));
+
+            // Take out the voters with one reason, and merge them with an equal group of an earlier
+            // protection.
+            while let Some(&(_, example)) = ungrouped.first() {
+                let alike = ungrouped.extract_if(.., |(_, other)| other.is_alike(example));
                 let voters = Vec::from_iter(alike.map(|(id, _)| id));
                 let is_same =
                     |gap: &&mut Gap<'_>| gap.voters == voters && gap.example.is_alike(example);
@@ -156,6 +173,7 @@ impl Table {
                 }
             }
         }
+
         gaps.sort_by_key(|gap| gap.example.force == Force::Unknown);
         gaps
     }
@@ -164,13 +182,14 @@ impl Table {
         self.java_voters.contains(&id)
     }
 
-    /// Off if an expected protection is missing anywhere. Unused with Java's elections.
+    /// The state of the whole quorum: `Off` if any voter lacks an expected protection, and `Unused`
+    /// if the operator has turned the protections off.
     pub fn force(&self) -> Force {
         match self.gaps().first().map(|gap| gap.example.force) {
             _ if self.columns.is_empty() => Force::Unknown,
             Some(Force::Unknown) => Force::Unknown,
             Some(_) => Force::Off,
-            None if self.has_java_mode() => Force::Unused,
+            None if self.is_opted_out() => Force::Unused,
             None => Force::On,
         }
     }
@@ -198,13 +217,11 @@ impl Table {
 }
 
 impl QuorumView {
-    /// What this voter has reported.
+    /// The state of a protection that this voter has reported, if it has reported one.
     pub fn force_at(&self, voter: NodeId, protection: Protection) -> Option<Force> {
-        let mut own = self.protections.get(&voter)?.iter();
-        Some(
-            own.find(|standing| standing.protection == protection)?
-                .force,
-        )
+        let mut standings = self.protections.get(&voter)?.iter();
+        let standing = standings.find(|standing| standing.protection == protection)?;
+        Some(standing.force)
     }
 
     pub(super) fn leader_has(&self, protection: Protection) -> bool {
@@ -212,12 +229,18 @@ impl QuorumView {
     }
 }
 
-/// A cluster without kraftd controllers expects no protection, and one broker needs none.
+/// The finding that a voter lacks an expected protection.
 pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
     let quorum = subject.quorum();
     let mut voters = quorum.voters.iter();
     let has_kraftd = voters.any(|voter| quorum.protections.contains_key(&voter.key.id));
-    let table = (has_kraftd && subject.image().brokers().len() > 1).then(|| Table::of(quorum))?;
+
+    // A cluster without kraftd controllers expects no protection, and a single broker needs none.
+    if !has_kraftd || subject.image().brokers().len() <= 1 {
+        return None;
+    }
+
+    let table = Table::of(quorum);
     let mut gaps = table.gaps();
     gaps.retain(|gap| gap.example.force != Force::Unknown);
     let more = if gaps.len() > 1 { ", and more" } else { "" };

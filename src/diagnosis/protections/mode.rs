@@ -1,4 +1,4 @@
-//! The operator's choice of Java's partition elections. That choice is no finding.
+//! Shows that the operator has turned the protections off. That is a choice, and so no finding.
 
 use std::fmt;
 
@@ -9,28 +9,32 @@ use kraftd_core::types::quote;
 
 use crate::facts::subject::Subject;
 
+/// The mode in which kraftd elects partition leaders as the Java controller does.
 pub(crate) struct JavaMode {
-    /// The keys that override the mode, with their values.
+    /// The configs that still make kraftd depart from Kafka in this mode, with their values.
     exceptions: Vec<(&'static str, String)>,
 }
 
 impl JavaMode {
-    /// `None` with the default protections.
+    /// Returns `None` if the protections are enabled, as they are by default.
     pub(crate) fn of(subject: &Subject<'_>) -> Option<Self> {
-        let (policy, quorum) = (subject.policy(), subject.quorum());
+        let policy = subject.policy();
+        let quorum = subject.quorum();
+
+        // A leader of release 0.5.0 ignores the opt-out. That shows in its report, which then does
+        // not call this protection unused.
         let reported = quorum
             .leader
             .and_then(|id| quorum.force_at(id, Protection::ReplacedDisks));
-        // A leader of release 0.5.0 ignores the key.
         let is_ignored = policy.is_off_by_opt_out(TRUSTED_DISKS)
             && matches!(reported, Some(Force::On | Force::Off));
-        let exceptions = || {
-            policy
-                .configs_departing_from_kafka()
-                .map(|(key, value)| (key, quote(value)))
-        };
-        (!policy.protections_enabled() && !is_ignored).then(|| Self {
-            exceptions: exceptions().collect(),
+        if policy.protections_enabled() || is_ignored {
+            return None;
+        }
+
+        let exceptions = policy.configs_departing_from_kafka();
+        Some(Self {
+            exceptions: exceptions.map(|(key, value)| (key, quote(value))).collect(),
         })
     }
 }
@@ -41,8 +45,8 @@ impl fmt::Display for JavaMode {
         if self.exceptions.is_empty() {
             return Ok(());
         }
-        let lines = self.exceptions.iter();
-        let lines = lines.map(|(key, value)| format!("{key}={value}"));
-        write!(f, ", except for {}", list(lines))
+        let configs = self.exceptions.iter();
+        let configs = configs.map(|(key, value)| format!("{key}={value}"));
+        write!(f, ", except for {}", list(configs))
     }
 }

@@ -1,7 +1,9 @@
-//! The rights of a controller's login at the brokers: which topics to try, and which ACL to add.
+//! The controller's permissions at the brokers: on which topics to test them, and which ACL to add
+//! if one is missing.
 //!
 //! With `allow.everyone.if.no.acl.found=true`, the first ACL on a resource locks all other users
-//! out. So a remedy repeats a pattern that already has an ACL, unless that key is provably off.
+//! out. So a remedy only uses a resource pattern that already has an ACL, unless that config is
+//! known to be false.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -20,72 +22,84 @@ use kraftd_core::types::{Offset, Principal};
 use crate::access::describe;
 use crate::facts::meter::GROUP_PREFIX;
 
-/// A trial reads so many topics, from among the first partitions that the broker leads.
-const TOPICS_TRIED: usize = 8;
-const PARTITIONS_SEEN: usize = 2_000;
-/// The further topics for their ACLs. All fit into one query.
+/// Each access test at a broker reads up to this many topics that the broker leads.
+const SAMPLED_TOPICS_MAX: usize = 8;
+/// An access test picks its topics from the first this many partitions that the broker leads.
+const SCANNED_PARTITIONS_MAX: usize = 2_000;
+/// The most additional topics that an access test reads because of their ACLs. They all fit into
+/// one query.
 pub const PATTERNS_TRIED: usize = 1_000;
-/// A broker checks the ACLs before it looks for the topic. No prefix matches two of these names.
-const PROBES: [&str; 3] = ["kraftd-probe", "probe-kraftd", "0-kraftd-probe"];
-/// The remedies of all protections must fit into a node's own view.
-const NAMES_BYTES_MAX: usize = 4_000;
-const READING: [Operation; 2] = [Operation::Describe, Operation::Read];
-const DESCRIBING: [Operation; 2] = [Operation::Describe, Operation::DescribeConfigs];
-/// Has the prefix of the groups that the check `coordinator-failed` invents.
+/// Topic names with which to test what a broker does if no ACL matches. The topics need not exist,
+/// because a broker checks the ACLs first. No prefix matches two of these names.
+const PROBE_TOPICS: [&str; 3] = ["kraftd-probe", "probe-kraftd", "0-kraftd-probe"];
+/// The length at which a remedy stops naming topics, because the remedies of all protections must
+/// fit into a node's report.
+const OPTIONS_BYTES_MAX: usize = 4_000;
+const READ_OPERATIONS: [Operation; 2] = [Operation::Describe, Operation::Read];
+const DESCRIBE_OPERATIONS: [Operation; 2] = [Operation::Describe, Operation::DescribeConfigs];
+/// The group on which DESCRIBE is tested. It has the prefix of the groups that the check
+/// `coordinator-failed` invents.
 const PROBE_GROUP: &str = "kraftd-probe-trial";
-const FIRST_ACL: &str = "docs/security.md#the-first-acl-on-a-resource";
+const FIRST_ACL_DOC: &str = "docs/security.md#the-first-acl-on-a-resource";
 
-fn about<'a>(acls: &'a Acls, resource: Resource<'a>) -> impl Iterator<Item = &'a Acl> {
+fn matching_acls<'a>(acls: &'a Acls, resource: Resource<'a>) -> impl Iterator<Item = &'a Acl> {
     let (kind, name) = resource.parts();
     acls.about(kind, name)
 }
 
 /// Whether no ACL matches the resource, so that `allow.everyone.if.no.acl.found` decides.
 pub fn is_unlisted(acls: &Acls, resource: Resource<'_>) -> bool {
-    about(acls, resource).next().is_none()
+    matching_acls(acls, resource).next().is_none()
 }
 
-/// What the ACLs say about a user, whose address is unknown.
-enum Listed<'a> {
+/// What the ACLs alone say about a user's access, without knowing the client's address.
+enum AclVerdict<'a> {
     Allowed,
     DeniedBy(&'a Acl),
-    Nothing,
+    /// The ACLs do not decide: the result depends on the broker's static config, or the user name
+    /// is unknown.
+    Undecided,
 }
 
-fn listed<'a>(
+/// Whether the ACLs allow `user` all of the `operations` on the resource.
+fn acl_verdict<'a>(
     acls: &'a Acls,
     user: Option<&str>,
     operations: impl IntoIterator<Item = Operation>,
     resource: Resource<'a>,
-) -> Listed<'a> {
+) -> AclVerdict<'a> {
     // Only the entries of `User:*` match the empty name.
     let principal = Principal {
         name: user.unwrap_or_default().to_owned(),
         ..Principal::default()
     };
+    let principal_name = principal.to_string();
+    let (kind, name) = resource.parts();
+
+    // The controller's address is unknown, so assume the worst: an ACL for one host counts only if
+    // it denies.
     let may_apply = |acl: &Acl| acl.host == WILDCARD || acl.permission_type != ALLOW;
-    let (own, (kind, name)) = (principal.to_string(), resource.parts());
-    let mut result = user.map_or(Listed::Nothing, |_| Listed::Allowed);
+    let mut verdict = user.map_or(AclVerdict::Undecided, |_| AclVerdict::Allowed);
     for operation in operations {
         let rules = AuthorizerRules::default();
-        let entries = acls.about_for(kind, name, Some([&own, "User:*"]));
+        let entries = acls.about_for(kind, name, Some([&principal_name, "User:*"]));
         match decide(&rules, entries, &principal, operation, may_apply) {
-            Reason::Entry(acl) if acl.permission_type != ALLOW => return Listed::DeniedBy(acl),
+            Reason::Entry(acl) if acl.permission_type != ALLOW => return AclVerdict::DeniedBy(acl),
             Reason::Entry(_) => {}
-            Reason::SuperUser | Reason::Default(_) => result = Listed::Nothing,
+            Reason::SuperUser | Reason::Default(_) => verdict = AclVerdict::Undecided,
         }
     }
-    result
+    verdict
 }
 
-/// The topics whose terms an ACL is a part of.
-pub(super) enum Scope<'a> {
+/// The topics to which an ACL applies.
+pub(super) enum AclScope<'a> {
     NoTopic,
     Topic(&'a str),
     ManyTopics,
 }
 
-impl<'a> Scope<'a> {
+impl<'a> AclScope<'a> {
     pub(super) fn of(acl: &'a Acl) -> Self {
         let (kind, _) = Resource::Topic("").parts();
         match Pattern::of(acl) {
@@ -96,65 +110,79 @@ impl<'a> Scope<'a> {
     }
 }
 
-/// Computes the terms of topics. Thousands of entries can have one wide pattern, so their hash is
-/// kept: use a new value after a change of such an entry.
+/// Computes the [`Terms`] of topics: a hash of all ACLs that match a topic.
+///
+/// Thousands of ACLs can share a prefix or the wildcard, so their hash is cached. After a change of
+/// such an ACL, the caller must start with a new value.
 #[derive(Default)]
 pub(super) struct TopicTerms {
-    of_all: Option<u64>,
-    of_prefixes: BTreeMap<String, u64>,
+    wildcard_hash: Option<u64>,
+    prefix_hashes: BTreeMap<String, u64>,
 }
 
 impl TopicTerms {
-    /// `None` if the ACLs allow the user to read the topic.
-    pub(super) fn if_doubted(
+    /// The hash of the topic's ACLs, or `None` if they clearly allow the user to read the topic.
+    pub(super) fn terms_if_in_doubt(
         &mut self,
         acls: &Acls,
         user: Option<&str>,
         name: &str,
     ) -> Option<Terms> {
-        let verdict = listed(acls, user, READING, Resource::Topic(name));
-        (!matches!(verdict, Listed::Allowed)).then(|| self.of(acls, name))
+        let verdict = acl_verdict(acls, user, READ_OPERATIONS, Resource::Topic(name));
+        (!matches!(verdict, AclVerdict::Allowed)).then(|| self.terms_of(acls, name))
     }
 
-    fn of(&mut self, acls: &Acls, topic: &str) -> Terms {
+    fn terms_of(&mut self, acls: &Acls, topic: &str) -> Terms {
         let (kind, _) = Resource::Topic(topic).parts();
         let mut hasher = DefaultHasher::new();
         for pattern in BTreeSet::from_iter(Pattern::matching(acls, topic)) {
-            let hash = |name| {
-                let (mut hasher, named) = (DefaultHasher::new(), acls.named(kind, name));
-                let own = named.filter(|(_, acl)| Pattern::of(acl) == pattern);
-                own.for_each(|(_, acl)| acl.hash(&mut hasher));
-                hasher.finish()
-            };
-            hasher.write_u64(match pattern {
-                Pattern::Literal(name) => hash(name),
-                Pattern::Prefixed(std::cmp::Reverse(name)) => {
-                    let known = self.of_prefixes.entry(name.to_owned());
-                    *known.or_insert_with(|| hash(name))
+            let hash_pattern = |name| {
+                let mut pattern_hasher = DefaultHasher::new();
+                for (_, acl) in acls.named(kind, name) {
+                    if Pattern::of(acl) == pattern {
+                        acl.hash(&mut pattern_hasher);
+                    }
                 }
-                Pattern::All => *self.of_all.get_or_insert_with(|| hash(WILDCARD)),
+                pattern_hasher.finish()
+            };
+
+            hasher.write_u64(match pattern {
+                Pattern::Literal(name) => hash_pattern(name),
+                Pattern::Prefixed(std::cmp::Reverse(name)) => {
+                    let cached = self.prefix_hashes.entry(name.to_owned());
+                    *cached.or_insert_with(|| hash_pattern(name))
+                }
+                Pattern::All => *self
+                    .wildcard_hash
+                    .get_or_insert_with(|| hash_pattern(WILDCARD)),
             });
         }
         Terms(hasher.finish())
     }
 }
 
-pub(super) fn terms_of_login(image: &Image, user: Option<&str>) -> Terms {
-    let (acls, mut hasher) = (image.acls(), DefaultHasher::new());
-    let is_allowed = matches!(
-        listed(acls, user, DESCRIBING, Resource::Cluster),
-        Listed::Allowed
-    );
-    (!is_allowed)
-        .then(|| Vec::from_iter(about(acls, Resource::Cluster)))
-        .hash(&mut hasher);
-    let own = user.into_iter().flat_map(|name| image.scram_of(name));
-    own.for_each(|(_, credential)| credential.salt.hash(&mut hasher));
+/// A hash of the metadata that decides whether the user can authenticate and describe the cluster.
+pub(super) fn terms_of_credentials(image: &Image, user: Option<&str>) -> Terms {
+    let acls = image.acls();
+    let mut hasher = DefaultHasher::new();
+
+    // While the cluster's ACLs clearly allow the access, a change of them needs no new access test.
+    let verdict = acl_verdict(acls, user, DESCRIBE_OPERATIONS, Resource::Cluster);
+    let is_allowed = matches!(verdict, AclVerdict::Allowed);
+    let deciding_acls =
+        (!is_allowed).then(|| Vec::from_iter(matching_acls(acls, Resource::Cluster)));
+    deciding_acls.hash(&mut hasher);
+
+    // A new SCRAM password comes with a new salt.
+    for (_, credential) in user.into_iter().flat_map(|name| image.scram_of(name)) {
+        credential.salt.hash(&mut hasher);
+    }
     Terms(hasher.finish())
 }
 
-/// What a whole trial of this broker reads: a few topics, and one for each pattern whose ACLs may
-/// deny the user, the `passed` ones last. `offset` is the last one of the image.
+/// Chooses what a full access test at this broker reads: a few of its topics, and one topic for
+/// each resource pattern whose ACLs may deny the user. Patterns that have `passed` before come
+/// last. `offset` is the last offset of the image.
 pub fn sample(
     image: &Image,
     offset: Offset,
@@ -165,40 +193,45 @@ pub fn sample(
     let acls = image.acls();
     let mut terms = TopicTerms::default();
     let mut last_topic = None;
-    let mut patterns = BTreeSet::new();
-    let mut new = Vec::new();
-    let mut known = Vec::new();
+    let mut seen_patterns = BTreeSet::new();
+    let mut untested = Vec::new();
+    let mut passed_before = Vec::new();
     let mut config_topics = BTreeSet::new();
 
-    for found in led_by(image, broker).take_while(|_| !acls.by_id().is_empty()) {
-        if last_topic.replace(found.topic.id()) == Some(found.topic.id()) {
+    // Without any ACL, all topics are alike, and the few that every access test reads are enough.
+    let has_acls = !acls.by_id().is_empty();
+    for partition in partitions_led_by(image, broker).take_while(|_| has_acls) {
+        if last_topic == Some(partition.topic.id()) {
             continue;
         }
+        last_topic = Some(partition.topic.id());
 
         // The topics with the same narrowest pattern have the same ACLs.
-        let name = found.topic.name();
-        if !patterns.insert(Pattern::matching(acls, name).min()) {
+        let name = partition.topic.name();
+        if !seen_patterns.insert(Pattern::matching(acls, name).min()) {
             continue;
         }
 
         if config_topics.len() < PATTERNS_TRIED && !may_describe_configs(acls, user, name) {
             config_topics.insert(name.to_owned());
         }
-        if let Some(own) = terms.if_doubted(acls, user, name) {
-            let list = if passed.contains(&own) {
-                &mut known
+        if let Some(topic_terms) = terms.terms_if_in_doubt(acls, user, name) {
+            if passed.contains(&topic_terms) {
+                passed_before.push(partition);
             } else {
-                &mut new
-            };
-            list.push(found);
+                untested.push(partition);
+            }
         }
-        if new.len() == PATTERNS_TRIED {
+        if untested.len() == PATTERNS_TRIED {
             break;
         }
     }
 
-    let doubted = new.into_iter().chain(known).take(PATTERNS_TRIED);
-    let mut sample = sample_with(image, offset, broker, user, doubted, &mut terms);
+    let doubted = untested
+        .into_iter()
+        .chain(passed_before)
+        .take(PATTERNS_TRIED);
+    let mut sample = sample_including(image, offset, broker, user, doubted, &mut terms);
     sample.check_resources = Some(CheckResources {
         topics: Vec::from_iter(config_topics),
         group: Some(PROBE_GROUP),
@@ -208,31 +241,32 @@ pub fn sample(
 
 /// Whether an ACL allows the user DESCRIBE_CONFIGS on the topic.
 pub(super) fn may_describe_configs(acls: &Acls, user: Option<&str>, topic: &str) -> bool {
-    let verdict = listed(
+    let verdict = acl_verdict(
         acls,
         user,
         [Operation::DescribeConfigs],
         Resource::Topic(topic),
     );
-    matches!(verdict, Listed::Allowed)
+    matches!(verdict, AclVerdict::Allowed)
 }
 
 /// Whether an ACL allows the user DESCRIBE on the group.
 pub(super) fn may_describe_group(acls: &Acls, user: Option<&str>, group: &str) -> bool {
-    let verdict = listed(acls, user, [Operation::Describe], Resource::Group(group));
-    matches!(verdict, Listed::Allowed)
+    let verdict = acl_verdict(acls, user, [Operation::Describe], Resource::Group(group));
+    matches!(verdict, AclVerdict::Allowed)
 }
 
-fn led_by<'a>(
+fn partitions_led_by<'a>(
     image: &'a Image,
     broker: &Broker,
 ) -> impl Iterator<Item = FoundPartition<'a>> + use<'a> {
-    let all = image.partitions_with_leader_from(broker.id, ScanPosition::default());
-    all.map(|(_, found)| found)
+    let partitions = image.partitions_with_leader_from(broker.id, ScanPosition::default());
+    partitions.map(|(_, partition)| partition)
 }
 
-/// A few topics that the broker leads, and the `doubted` partitions.
-pub(super) fn sample_with<'a>(
+/// Builds the sample for an access test from the `doubted` partitions and a few topics that the
+/// broker leads.
+pub(super) fn sample_including<'a>(
     image: &'a Image,
     offset: Offset,
     broker: &Broker,
@@ -240,29 +274,31 @@ pub(super) fn sample_with<'a>(
     doubted: impl Iterator<Item = FoundPartition<'a>>,
     terms: &mut TopicTerms,
 ) -> Sample {
+    // Pick evenly spaced topics, add the doubted ones, and keep one partition of each topic.
+    let mut led = Vec::from_iter(partitions_led_by(image, broker).take(SCANNED_PARTITIONS_MAX));
+    led.dedup_by_key(|partition| partition.topic.id());
+    let step = led.len().div_ceil(SAMPLED_TOPICS_MAX).max(1);
+    let chosen = led.into_iter().step_by(step).chain(doubted);
+    let by_topic = BTreeMap::from_iter(chosen.map(|partition| (partition.topic.name(), partition)));
+
     let acls = image.acls();
-    let mut first = Vec::from_iter(led_by(image, broker).take(PARTITIONS_SEEN));
-    first.dedup_by_key(|found| found.topic.id());
-    let step = first.len().div_ceil(TOPICS_TRIED).max(1);
-    let all = first.into_iter().step_by(step).chain(doubted);
-    let chosen = BTreeMap::from_iter(all.map(|found| (found.topic.name(), found)));
-    let is_open = |name: &&str| is_unlisted(acls, Resource::Topic(name));
-    let partitions = chosen.values();
+    let lacks_acl = |name: &&str| is_unlisted(acls, Resource::Topic(name));
+    let queries = by_topic
+        .values()
+        .map(|partition| queried_partition(*partition, [Question::Details]));
     Sample {
-        terms: Vec::from_iter(chosen.keys().map(|name| terms.of(acls, name))),
-        login: terms_of_login(image, user),
-        has_unlisted_topic: chosen.keys().any(is_open),
+        terms: Vec::from_iter(by_topic.keys().map(|name| terms.terms_of(acls, name))),
+        login: terms_of_credentials(image, user),
+        has_unlisted_topic: by_topic.keys().any(lacks_acl),
         is_cluster_unlisted: is_unlisted(acls, Resource::Cluster),
-        probe: PROBES.into_iter().find(is_open),
-        partitions: Vec::from_iter(
-            partitions.map(|found| queried_partition(*found, [Question::Details])),
-        ),
+        probe: PROBE_TOPICS.into_iter().find(lacks_acl),
+        partitions: Vec::from_iter(queries),
         check_resources: None,
         offset,
     }
 }
 
-/// Of the patterns that match one topic, the narrowest comes first.
+/// The resource pattern of an ACL. Of the patterns that match one topic, the narrowest sorts first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Pattern<'a> {
     Literal(&'a str),
@@ -271,9 +307,12 @@ enum Pattern<'a> {
 }
 
 impl<'a> Pattern<'a> {
-    /// Reads only a few entries of each pattern: thousands of users may have one for all topics.
+    /// The patterns with an ACL that match the topic, possibly repeated.
     fn matching(acls: &'a Acls, topic: &'a str) -> impl Iterator<Item = Self> {
-        let ((kind, name), no_user) = (Resource::Topic(topic).parts(), [""; 2]);
+        // Asking for no user reads only a few ACLs of each pattern. Thousands of users may have an
+        // ACL for all topics.
+        let no_user = [""; 2];
+        let (kind, name) = Resource::Topic(topic).parts();
         acls.about_for(kind, name, Some(no_user)).map(Self::of)
     }
 
@@ -286,71 +325,88 @@ impl<'a> Pattern<'a> {
     }
 }
 
-/// What decides the remedy for a denial.
-pub(super) struct Rights<'a> {
+/// Writes the advice for a permission that a broker has denied to the controller.
+pub(super) struct PermissionAdvisor<'a> {
     pub acls: &'a Acls,
     pub user: Option<&'a str>,
-    /// See [`is_closed`].
-    pub is_closed: bool,
+    /// Whether a resource without an ACL is known to be denied, so that a first ACL locks nobody
+    /// out.
+    pub denies_without_acl: bool,
 }
 
-/// Whether a broker has denied a resource without an ACL, and no node is known to allow one.
-pub(super) fn is_closed<'a>(
-    own_rules: Option<&AuthorizerRules>,
+/// Whether `allow.everyone.if.no.acl.found` is false, as far as anyone has seen: a broker has
+/// denied a resource without an ACL, and neither a broker nor this controller allows one.
+pub(super) fn denies_without_acl<'a>(
+    local_rules: Option<&AuthorizerRules>,
     trials: impl Iterator<Item = &'a Trial>,
 ) -> bool {
-    let at_brokers = trials.filter_map(|trial| trial.denies_unlisted).min();
-    at_brokers == Some(true) && own_rules.is_none_or(|own| !own.allow_everyone_if_no_acl_found)
+    let all_brokers_deny = trials.filter_map(|trial| trial.denies_unlisted).min();
+    all_brokers_deny == Some(true)
+        && local_rules.is_none_or(|rules| !rules.allow_everyone_if_no_acl_found)
 }
 
-impl Rights<'_> {
-    pub(super) fn for_cluster(&self) -> String {
-        match listed(self.acls, self.user, DESCRIBING, Resource::Cluster) {
-            Listed::DeniedBy(acl) => denial(acl),
-            Listed::Allowed => self.already_allowed(),
-            Listed::Nothing if !self.is_closed && is_unlisted(self.acls, Resource::Cluster) => {
-                risk("the cluster", "stop the brokers")
+impl PermissionAdvisor<'_> {
+    /// The advice if DESCRIBE or DESCRIBE_CONFIGS on the cluster is denied.
+    pub(super) fn remedy_for_cluster(&self) -> String {
+        match acl_verdict(self.acls, self.user, DESCRIBE_OPERATIONS, Resource::Cluster) {
+            AclVerdict::DeniedBy(acl) => deny_acl_advice(acl),
+            AclVerdict::Allowed => self.already_allowed_advice(),
+            AclVerdict::Undecided
+                if !self.denies_without_acl && is_unlisted(self.acls, Resource::Cluster) =>
+            {
+                first_acl_warning("the cluster", "stop the brokers")
             }
-            Listed::Nothing => {
-                self.command("--operation Describe --operation DescribeConfigs --cluster")
+            AclVerdict::Undecided => {
+                self.add_acl_advice("--operation Describe --operation DescribeConfigs --cluster")
             }
         }
     }
 
-    /// No client has a group with this prefix, so even the first ACL on it locks none out.
-    pub(super) fn for_probe_groups(&self) -> String {
+    /// The advice if DESCRIBE on the probe groups is denied. No client has a group with their
+    /// prefix, so even the first ACL on it locks nobody out.
+    pub(super) fn remedy_for_probe_groups(&self) -> String {
         let group = Resource::Group(PROBE_GROUP);
-        match listed(self.acls, self.user, [Operation::Describe], group) {
-            Listed::DeniedBy(acl) => denial(acl),
-            Listed::Allowed => self.already_allowed(),
-            Listed::Nothing => self.command(&format!(
+        match acl_verdict(self.acls, self.user, [Operation::Describe], group) {
+            AclVerdict::DeniedBy(acl) => deny_acl_advice(acl),
+            AclVerdict::Allowed => self.already_allowed_advice(),
+            AclVerdict::Undecided => self.add_acl_advice(&format!(
                 "--operation Describe --group {GROUP_PREFIX} --resource-pattern-type prefixed"
             )),
         }
     }
 
-    /// One command cannot name both prefixes and topics, so the widest kind comes first.
-    pub(super) fn for_topics(&self, operation: Operation, denied: &BTreeSet<&str>) -> String {
+    /// The advice if `operation` is denied on the topics `denied`.
+    pub(super) fn remedy_for_topics(
+        &self,
+        operation: Operation,
+        denied: &BTreeSet<&str>,
+    ) -> String {
         // Each query about a topic also needs DESCRIBE, which an ACL can deny separately.
         let needed = [Operation::Describe, operation];
         let mut patterns = BTreeSet::new();
-        let mut obstacle = None;
+        let mut why_no_acl_helps = None;
         for name in denied {
             let topic = Resource::Topic(name);
             let widest = Pattern::matching(self.acls, name).max();
-            match (listed(self.acls, self.user, needed, topic), widest) {
-                (Listed::DeniedBy(acl), _) => obstacle = Some(denial(acl)),
-                (Listed::Allowed, _) => {}
-                (Listed::Nothing, _) if self.is_closed => _ = patterns.insert(Pattern::All),
-                (Listed::Nothing, Some(pattern)) => _ = patterns.insert(pattern),
-                (Listed::Nothing, None) => obstacle = Some(risk("a topic", "stop its clients")),
+            match (acl_verdict(self.acls, self.user, needed, topic), widest) {
+                (AclVerdict::DeniedBy(acl), _) => why_no_acl_helps = Some(deny_acl_advice(acl)),
+                (AclVerdict::Allowed, _) => {}
+                (AclVerdict::Undecided, _) if self.denies_without_acl => {
+                    _ = patterns.insert(Pattern::All)
+                }
+                (AclVerdict::Undecided, Some(pattern)) => _ = patterns.insert(pattern),
+                (AclVerdict::Undecided, None) => {
+                    why_no_acl_helps = Some(first_acl_warning("a topic", "stop its clients"))
+                }
             }
         }
 
         let Some(widest) = patterns.last() else {
-            return obstacle.unwrap_or_else(|| self.already_allowed());
+            return why_no_acl_helps.unwrap_or_else(|| self.already_allowed_advice());
         };
 
+        // One command cannot name both prefixes and literal topics, so it covers only the widest
+        // kind.
         let mut options = format!("--operation {operation:?}");
         for pattern in &patterns {
             let name = match (pattern, widest) {
@@ -359,29 +415,30 @@ impl Rights<'_> {
                 (Pattern::Literal(name), Pattern::Literal(_)) => name,
                 _ => continue,
             };
-            if options.len() < NAMES_BYTES_MAX {
+            if options.len() < OPTIONS_BYTES_MAX {
                 let _ = write!(options, " --topic {}", word(name));
             }
         }
         if matches!(widest, Pattern::Prefixed(_)) {
             options += " --resource-pattern-type prefixed";
         }
-        self.command(&options)
+        self.add_acl_advice(&options)
     }
 
-    fn command(&self, options: &str) -> String {
+    fn add_acl_advice(&self, options: &str) -> String {
         let principal = word(&format!("User:{}", self.user.unwrap_or("NAME")));
-        let name = match self.user {
+        let name_hint = match self.user {
             Some(_) => "",
             None => "NAME is the controller's principal, as the brokers' logs show it. ",
         };
         format!(
-            "This ACL locks no client out. {name}Run kafka-acls.sh with your connection flags and \
-             --add --allow-principal {principal} {options}"
+            "This ACL locks no client out. {name_hint}Run kafka-acls.sh with your connection flags \
+             and --add --allow-principal {principal} {options}"
         )
     }
 
-    fn already_allowed(&self) -> String {
+    /// The advice if the ACLs already allow what a broker has denied.
+    fn already_allowed_advice(&self) -> String {
         format!(
             "The ACLs now allow that to User:{}, so try again. If the denial stays, the brokers' \
              logs show the principal or the authorizer that causes it.",
@@ -390,17 +447,19 @@ impl Rights<'_> {
     }
 }
 
-fn denial(acl: &Acl) -> String {
+/// The advice if a DENY ACL applies to the controller.
+fn deny_acl_advice(acl: &Acl) -> String {
     format!(
         "No further ACL helps while this ACL applies to the controller's principal: {}.",
         describe(acl)
     )
 }
 
-fn risk(resource: &str, harm: &str) -> String {
+/// The advice if the needed ACL would be the first on its resource, and could lock others out.
+fn first_acl_warning(resource: &str, harm: &str) -> String {
     format!(
         "Some node may have allow.everyone.if.no.acl.found=true, so the first ACL on {resource} \
          can {harm}. Give that config the same value on all brokers and controllers, and try \
-         again. See {FIRST_ACL}"
+         again. See {FIRST_ACL_DOC}"
     )
 }
