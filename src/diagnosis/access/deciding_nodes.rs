@@ -17,7 +17,8 @@ pub(super) enum DecidingNodes {
 }
 
 impl DecidingNodes {
-    /// For the usual requests that need the operation. [`explain`] names the others.
+    /// The nodes that authorize the usual requests for this operation. [`explain`] names the
+    /// exceptions.
     pub(super) const fn of(operation: Operation, resource: Resource<'_>) -> Self {
         use Operation::{Alter, AlterConfigs, ClusterAction, Create, CreateTokens, Delete};
 
@@ -41,7 +42,7 @@ impl fmt::Display for DecidingNodes {
     }
 }
 
-/// Says which nodes decide. `None` if only the brokers do, which a reader expects.
+/// A line that says which nodes decide. `None` if only the brokers do, as a user expects.
 pub(super) fn explain(operation: Operation, resource: Resource<'_>) -> Option<String> {
     const CONFIGS: &str = "super.users and allow.everyone.if.no.acl.found";
 

@@ -4,27 +4,28 @@ use kraftd_common::{Failure, FailureKind};
 
 use super::{Operation, Resource};
 
-/// The words of a question, from flags or parameters.
+/// What the user asks about, from the flags of `kraftd access` or the parameters of the API.
 pub struct Intent<'a> {
     pub operation: Option<Operation>,
     pub is_producer: bool,
     pub is_consumer: bool,
     pub has_principal: bool,
-    /// A topic first.
+    /// The named resources. If there is a topic, it comes first.
     pub resources: Vec<Resource<'a>>,
 }
 
 impl<'a> Intent<'a> {
-    /// At least one. READ and WRITE imply DESCRIBE, but an ACL can deny it. A producer that may
-    /// write to a topic may also get a producer id.
+    /// The permissions to check, of which there is at least one. For a producer or a consumer, they
+    /// include DESCRIBE: READ and WRITE imply it, but an ACL can deny it. They omit
+    /// IDEMPOTENT_WRITE, because a producer that may write to a topic may also get a producer id.
     ///
     /// # Errors
-    /// Which words do not fit together.
+    /// Fails if the arguments do not fit together.
     pub fn permissions(&self) -> Result<Vec<(Operation, Resource<'a>)>, Failure> {
         use Resource::{Group, Topic, TransactionalId};
         let invalid = |message: &str| Err(FailureKind::Invalid.with(message));
 
-        let main = match (
+        let main_operation = match (
             self.operation,
             self.is_producer,
             self.is_consumer,
@@ -48,7 +49,12 @@ impl<'a> Intent<'a> {
 
         let resources = self.resources.iter();
         Ok(resources
-            .flat_map(|resource| [(main, *resource), (Operation::Describe, *resource)])
+            .flat_map(|resource| {
+                [
+                    (main_operation, *resource),
+                    (Operation::Describe, *resource),
+                ]
+            })
             .collect())
     }
 }

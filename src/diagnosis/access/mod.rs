@@ -1,10 +1,12 @@
-//! Who may do what: the decision of Kafka's standard authorizer, and the entry that makes it.
+//! `kraftd access`: who may do what. It repeats the decision of Kafka's standard authorizer, and
+//! names the ACL that decides.
 
 mod deciding_nodes;
 mod intent;
 mod related;
 
 use core::net::IpAddr;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_common::{Failure, FailureKind};
@@ -23,53 +25,58 @@ use self::deciding_nodes::DecidingNodes;
 pub use self::intent::Intent;
 use crate::checks::agreement::Nodes;
 
+/// The pattern type of an ACL that matches all names with a prefix.
 const PREFIXED: i8 = 4;
-const BY_ADDRESS: &str = "Unknown: it depends on the client's address (--host).";
+const EVERYONE: &str = "User:*";
+const DEPENDS_ON_ADDRESS: &str = "Unknown: it depends on the client's address (--host).";
 
-/// A question, with what is known of the static config of the nodes that decide it.
+/// The arguments of `kraftd access`, with what is known of the deciding nodes' static config.
 #[derive(Clone, Debug)]
 pub struct Question<'a> {
-    /// Without it, the answer lists who may.
+    /// The principal to ask about. Without one, the answer lists all who have the permission.
     pub principal: Option<Principal>,
     pub operation: Operation,
     pub resource: Resource<'a>,
-    /// What the client needs besides; only with a principal.
+    /// The other permissions that the client needs as well. Empty if there is no principal.
     pub also: Vec<(Operation, Resource<'a>)>,
+    /// The client's IP address, if it is known.
     pub host: Option<IpAddr>,
-    /// `super.users`
+    /// The value of `super.users`, if the user has stated it.
     pub super_users: Option<BTreeSet<String>>,
-    /// `allow.everyone.if.no.acl.found`
+    /// The value of `allow.everyone.if.no.acl.found`, if the user has stated it.
     pub allows_without_acl: Option<bool>,
 }
 
-/// The metadata that answers questions.
+/// The metadata from which `kraftd access` answers.
 #[derive(Clone, Copy)]
 pub struct Evidence<'a> {
     pub acls: &'a Acls,
-    /// When an entry was added, as far as the history reaches.
+    /// Returns when the ACL with this id was added, if the known history reaches back that far.
     pub added: &'a dyn Fn(Uuid) -> Option<Timestamp>,
     pub now: Timestamp,
-    /// Why the entries may not be the cluster's present ones.
+    /// Why the ACLs may be outdated or incomplete. It makes every answer "unknown".
     pub doubt: Option<&'a str>,
 }
 
-/// The decision for one principal, or the list of those who may.
+/// The decision for one principal, or the list of the principals that have a permission.
 #[derive(Clone, Debug, Default)]
 pub struct Answer {
-    /// For a list: whether it has a principal who may. `None` is unknown.
+    /// Whether the operation is allowed, or `None` if that is unknown. For a list: whether any
+    /// principal is allowed.
     pub allowed: Option<bool>,
-    /// The first line.
+    /// The first line of the answer, with the decision and its reason.
     pub reason: String,
-    /// Why one principal is allowed; `reason` is built from it.
+    /// What allows the operation to the principal. `reason` is built from it.
     grant: Option<Grant>,
-    /// The further lines.
+    /// The lines that follow the reason, such as other relevant ACLs or the listed principals.
     pub notes: Vec<String>,
-    /// Further lines, which no view leaves out.
+    /// The lines that say what the answer assumes. No view may leave them out.
     pub assumptions: Vec<String>,
-    /// A client may need a permission that the question leaves out.
+    /// Whether a client may also need a permission that the question does not cover.
     is_partial: bool,
-    /// The entries in these lines, the deciding one first.
+    /// The JSON of the ACLs that the lines cite, with the deciding one first.
     acls: Vec<Value>,
+    /// For a list, the JSON of each principal with its decision.
     principals: Vec<Value>,
 }
 
@@ -81,21 +88,20 @@ enum Grant {
         nodes: DecidingNodes,
     },
     Acl {
+        /// The ACL in words.
         citation: String,
     },
-    /// `allow.everyone.if.no.acl.found`
-    NoAcl {
-        nodes: DecidingNodes,
-    },
+    /// The resource has no ACL, and `allow.everyone.if.no.acl.found` is true.
+    NoAcl { nodes: DecidingNodes },
 }
 
 impl Grant {
-    /// The line of an answer, which starts with `first_word`.
+    /// The line of an answer that states this grant. It starts with `first_word`.
     fn line(&self, first_word: &str) -> String {
         use DecidingNodes::Brokers;
 
-        // Kafka hides the static config. An operator usually passes that of the brokers, so it is
-        // only a condition where the controllers decide.
+        // Kafka does not reveal the static config, so the user states it, usually that of the
+        // brokers. Where controllers decide, the line therefore states the config as a condition.
         match self {
             Self::Acl { citation } => format!("{first_word} by: {citation}."),
             Self::SuperUser {
@@ -119,11 +125,15 @@ impl Grant {
 }
 
 impl Answer {
-    /// ACLs deny nothing at the `open` brokers and controllers, which have no authorizer.
-    pub fn doubt_denial(&mut self, question: &Question<'_>, open: &Nodes) {
+    /// Turns a denial into "unknown" if one of the `unsecured` nodes may handle the request. Those
+    /// nodes have no authorizer, so they allow everything.
+    pub fn doubt_denial(&mut self, question: &Question<'_>, unsecured: &Nodes) {
+        if self.allowed != Some(false) {
+            return;
+        }
+
         let is_forwarded = question.deciding_nodes() != DecidingNodes::Brokers;
-        let node = match (open.brokers.first(), open.controllers.first()) {
-            _ if self.allowed != Some(false) => return,
+        let node = match (unsecured.brokers.first(), unsecured.controllers.first()) {
             (_, Some(id)) if is_forwarded => format!("controller {id}"),
             (Some(id), _) => format!("broker {id}"),
             _ => return,
@@ -136,12 +146,16 @@ impl Answer {
         self.allowed = None;
     }
 
-    /// Denied, unknown, allowed.
-    fn rank(allowed: Option<bool>) -> u8 {
-        allowed.map_or(1, |it| 2 * u8::from(it))
+    /// Orders the decisions from the most to the least restrictive: denied, unknown, allowed.
+    const fn rank(allowed: Option<bool>) -> u8 {
+        match allowed {
+            Some(false) => 0,
+            None => 1,
+            Some(true) => 2,
+        }
     }
 
-    /// The answer if both permissions are needed: the first denial, or else doubt, decides.
+    /// Combines two answers whose permissions are both needed. The more restrictive one decides.
     fn and(self, other: Self) -> Self {
         let (mut first, second) = if Self::rank(other.allowed) < Self::rank(self.allowed) {
             (other, self)
@@ -149,8 +163,8 @@ impl Answer {
             (self, other)
         };
 
-        // An entry that allows an operation also allows DESCRIBE, so most grants repeat. The first
-        // answer has the lower rank: if it allows, both do.
+        // If both allow, also show the second grant, unless it is the same. It often is, because an
+        // ACL that allows an operation also allows DESCRIBE.
         if first.allowed == Some(true)
             && first.grant != second.grant
             && let Some(grant) = &second.grant
@@ -177,10 +191,10 @@ impl Answer {
     }
 }
 
-/// Reads `Type:name`.
+/// Parses a principal of the form `Type:name`.
 ///
 /// # Errors
-/// What to write instead.
+/// Fails if the type is missing; the message says what to write instead.
 pub fn parse_principal(text: &str) -> Result<Principal, Failure> {
     match text.split_once(':') {
         Some((kind, name)) if !kind.is_empty() => Ok(Principal {
@@ -195,33 +209,37 @@ pub fn parse_principal(text: &str) -> Result<Principal, Failure> {
     }
 }
 
-/// Reads `DescribeConfigs` or `DESCRIBE_CONFIGS`, in any case.
+/// Parses an operation such as `DescribeConfigs` or `DESCRIBE_CONFIGS`, ignoring case.
 ///
 /// # Errors
-/// The valid names.
+/// Fails for an unknown name; the message lists the valid ones.
 pub fn parse_operation(text: &str) -> Result<Operation, Failure> {
-    let plain = |name: &str| name.replace(['_', '-'], "").to_lowercase();
-    let mut all = Operation::ALL.into_iter();
-    let found = all.find(|operation| plain(operation_name(operation.code())) == plain(text));
+    let normalize = |name: &str| name.replace(['_', '-'], "").to_lowercase();
+    let mut operations = Operation::ALL.into_iter();
+    let operation =
+        operations.find(|operation| normalize(operation_name(operation.code())) == normalize(text));
 
-    found.ok_or_else(|| {
+    operation.ok_or_else(|| {
         let names = list(Operation::ALL.map(|operation| format!("{operation:?}")));
         FailureKind::Invalid.with(format!("use one of {names}"))
     })
 }
 
-/// Reads the value of `super.users`.
+/// Parses the value of `super.users`.
 ///
 /// # Errors
-/// What to write instead.
+/// Fails if a principal has no type; the message says what to write instead.
 pub fn parse_super_users(text: &str) -> Result<BTreeSet<String>, Failure> {
-    let users = text.split(';').map(str::trim).filter(|it| !it.is_empty());
+    let users = text
+        .split(';')
+        .map(str::trim)
+        .filter(|user| !user.is_empty());
     users
-        .map(|it| Ok(parse_principal(it)?.to_string()))
+        .map(|user| Ok(parse_principal(user)?.to_string()))
         .collect()
 }
 
-/// An entry in words, as one line.
+/// Describes an ACL in one line, such as `User:alice ALLOW READ on topic orders`.
 #[must_use]
 pub fn describe(acl: &Acl) -> String {
     let kind = resource_name(acl.resource_type)
@@ -238,10 +256,9 @@ pub fn describe(acl: &Acl) -> String {
         WILDCARD => String::new(),
         host => format!(" from {host}"),
     };
-    let (permission, operation) = (
-        permission_name(acl.permission_type),
-        operation_name(acl.operation),
-    );
+
+    let permission = permission_name(acl.permission_type);
+    let operation = operation_name(acl.operation);
     OneLine(&format!(
         "{} {permission} {operation} on {resource}{from}",
         acl.principal
@@ -249,39 +266,40 @@ pub fn describe(acl: &Acl) -> String {
     .to_string()
 }
 
-/// The decisions for the best and for the worst address of the client.
-type Range<'a> = [Reason<'a>; 2];
+/// The authorizer's decisions for the most and for the least favourable address of the client. They
+/// are equal if the address is known.
+type DecisionRange<'a> = [Reason<'a>; 2];
 
-/// Kafka compares the host of an entry only with the client's address.
+/// Whether the ACL's host is a name. Such an ACL never matches, because Kafka compares the host
+/// only with the client's IP address.
 fn is_host_name(acl: &Acl) -> bool {
     acl.host != WILDCARD && !acl.host.contains([':', '/']) && acl.host.parse::<IpAddr>().is_err()
 }
 
-/// Why an entry that looks as if it matched the resource `name` does not.
-fn mistake(acl: &Acl, name: &str) -> Option<&'static str> {
+/// Why an ACL that looks as if it applied to the resource `name` does not.
+fn why_never_matches(acl: &Acl, name: &str) -> Option<&'static str> {
     if acl.is_about(name) {
         return is_host_name(acl).then_some("its host is not an IP address");
     }
-    let (start, _) = acl.resource_name.split_once('*')?;
+    let (before_star, _) = acl.resource_name.split_once('*')?;
     let why = "* is a wildcard only as a whole literal name";
-    name.starts_with(start.trim_end_matches('.')).then_some(why)
+    name.starts_with(before_star.trim_end_matches('.'))
+        .then_some(why)
 }
 
-fn outcome([best, worst]: Range<'_>) -> Option<bool> {
+/// Whether the operation is allowed, or `None` if that depends on the client's address.
+fn allowed_for_all_addresses([best, worst]: DecisionRange<'_>) -> Option<bool> {
     (best.allows() == worst.allows()).then_some(best.allows())
 }
 
 impl Question<'_> {
-    /// The answer for everything that the client needs.
+    /// Answers for all permissions that the client needs.
     #[must_use]
     pub fn answer(&self, evidence: Evidence<'_>) -> Answer {
-        let first = self.of_request(evidence);
-        let mut answer = self
-            .also
-            .iter()
-            .fold(first, |known, &(operation, resource)| {
-                known.and(self.of_other(operation, resource, evidence))
-            });
+        let mut answer = self.answer_for_request(evidence);
+        for &(operation, resource) in &self.also {
+            answer = answer.and(self.answer_for_other(operation, resource, evidence));
+        }
 
         self.mark_partial(&mut answer, evidence);
         if let Some(line) = deciding_nodes::explain(self.operation, self.resource) {
@@ -294,6 +312,7 @@ impl Question<'_> {
         DecidingNodes::of(self.operation, self.resource)
     }
 
+    /// The authorizer's static config, with Kafka's defaults for what the user has not stated.
     fn rules(&self) -> AuthorizerRules {
         AuthorizerRules {
             super_users: self.super_users.clone().unwrap_or_default(),
@@ -301,8 +320,8 @@ impl Question<'_> {
         }
     }
 
-    /// The decision on a further permission, which the same nodes check.
-    fn of_other(
+    /// Answers for another permission that the same request needs, and that the same nodes check.
+    fn answer_for_other(
         &self,
         operation: Operation,
         resource: Resource<'_>,
@@ -313,68 +332,81 @@ impl Question<'_> {
             resource,
             ..self.clone()
         }
-        .of_resource(self.deciding_nodes(), evidence)
+        .answer_for_resource(self.deciding_nodes(), evidence)
     }
 
-    /// CreateTopics and DeleteTopics first ask for their operation on the cluster, and then ignore
-    /// the ACLs of the topic. Otherwise a deletion needs DESCRIBE, too.
-    fn of_request(&self, evidence: Evidence<'_>) -> Answer {
-        let mut own = self.of_resource(self.deciding_nodes(), evidence);
-        if matches!(
-            (self.operation, self.resource),
-            (Operation::IdempotentWrite, Resource::Cluster)
-        ) {
-            return self.or_any_topic(own, evidence);
+    /// Answers for the question's own permission, as the requests that need it check it. For some
+    /// requests, a permission on another resource is needed too, or is enough instead.
+    fn answer_for_request(&self, evidence: Evidence<'_>) -> Answer {
+        let answer = self.answer_for_resource(self.deciding_nodes(), evidence);
+        match (self.operation, self.resource) {
+            (Operation::IdempotentWrite, Resource::Cluster) => {
+                self.or_write_on_any_topic(answer, evidence)
+            }
+            // DeleteTopics needs DESCRIBE on the topic as well.
+            (Operation::Delete, Resource::Topic(_)) if self.principal.is_some() => {
+                let describe = self.answer_for_other(Operation::Describe, self.resource, evidence);
+                self.or_on_cluster(answer.and(describe), evidence)
+            }
+            (Operation::Create | Operation::Delete, Resource::Topic(_)) => {
+                self.or_on_cluster(answer, evidence)
+            }
+            _ => answer,
         }
-        if let (Operation::Delete, Resource::Topic(_), Some(_)) =
-            (self.operation, self.resource, &self.principal)
-        {
-            own = own.and(self.of_other(Operation::Describe, self.resource, evidence));
+    }
+
+    /// CreateTopics and DeleteTopics first check their operation on the cluster. If it is allowed
+    /// there, they ignore the ACLs of the topic.
+    fn or_on_cluster(&self, mut by_topic: Answer, evidence: Evidence<'_>) -> Answer {
+        let mut by_cluster = self.answer_for_other(self.operation, Resource::Cluster, evidence);
+        let says_the_same =
+            by_cluster.reason == by_topic.reason && by_cluster.notes == by_topic.notes;
+        if by_cluster.allowed == Some(false) || says_the_same {
+            return by_topic;
         }
-        let (Operation::Create | Operation::Delete, Resource::Topic(_)) =
-            (self.operation, self.resource)
-        else {
-            return own;
-        };
-        let mut wider = self.of_other(self.operation, Resource::Cluster, evidence);
+
+        // The cluster's answer is allowed or unknown. It decides if it is better than the topic's.
         let operation = operation_name(self.operation.code());
         let rule = format!("{operation} on the cluster permits this for every topic.");
-        if wider.allowed == Some(false) || wider.reason == own.reason && wider.notes == own.notes {
-            return own;
-        }
-        if own.allowed != Some(true) && (wider.allowed.is_some() || own.allowed.is_some()) {
+        let are_both_unknown = by_cluster.allowed.is_none() && by_topic.allowed.is_none();
+        if by_topic.allowed != Some(true) && !are_both_unknown {
             let notes = [
                 rule,
-                format!("By the ACLs of the topic alone: {}", own.reason),
+                format!("By the ACLs of the topic alone: {}", by_topic.reason),
             ];
-            wider.notes.splice(..0, notes);
-            return wider;
+            by_cluster.notes.splice(..0, notes);
+            return by_cluster;
         }
-        own.notes.extend(
-            self.principal
-                .is_none()
-                .then(|| format!("{rule} --cluster lists the principals with that permission.")),
-        );
-        own
+
+        if self.principal.is_none() {
+            let note = format!("{rule} --cluster lists the principals with that permission.");
+            by_topic.notes.push(note);
+        }
+        by_topic
     }
 
-    /// The decision of the authorizer on one resource.
-    fn of_resource(&self, nodes: DecidingNodes, evidence: Evidence<'_>) -> Answer {
+    /// The authorizer's decision on the question's resource alone, with the assumptions behind it.
+    fn answer_for_resource(&self, nodes: DecidingNodes, evidence: Evidence<'_>) -> Answer {
         let (kind, name) = self.resource.parts();
         let entries: Vec<&Acl> = evidence.acls.about(kind, name).collect();
         let rules = self.rules();
         let mut answer = match &self.principal {
-            Some(principal) => self.of_one(nodes, &rules, principal, &entries, evidence),
-            None => self.of_all(&rules, &entries),
+            Some(principal) => {
+                self.answer_for_principal(nodes, &rules, principal, &entries, evidence)
+            }
+            None => self.list_principals(&rules, &entries),
         };
 
+        // A super user or the default could only turn a denial into a grant, so a grant assumes
+        // nothing.
         let is_granted = self.principal.is_some() && answer.allowed == Some(true);
         if self.super_users.is_none() && !is_granted {
             let note = format!("Assumed: there are no super users on {nodes} (--super-users).");
             answer.assumptions.push(note);
         }
-        let needs_default = entries.is_empty() && self.allows_without_acl.is_none() && !is_granted;
-        if needs_default {
+        let assumes_default =
+            entries.is_empty() && self.allows_without_acl.is_none() && !is_granted;
+        if assumes_default {
             let note = format!(
                 "Assumed: allow.everyone.if.no.acl.found is false on {nodes} (--allow-if-no-acl)."
             );
@@ -382,24 +414,28 @@ impl Question<'_> {
         }
 
         let no_acls = "the cluster has no ACLs, so it may have no authorizer and allow everything";
-        let is_bare = needs_default && evidence.acls.by_id().is_empty();
-        if let Some(doubt) = evidence.doubt.or_else(|| is_bare.then_some(no_acls)) {
+        let may_lack_authorizer = assumes_default && evidence.acls.by_id().is_empty();
+        if let Some(doubt) = evidence
+            .doubt
+            .or_else(|| may_lack_authorizer.then_some(no_acls))
+        {
             let reason = format!("Unknown: {}.", doubt.trim_end_matches('.'));
-            let assumed = std::mem::replace(&mut answer.reason, reason);
-            answer.notes.insert(0, format!("Otherwise: {assumed}"));
+            let by_acls = std::mem::replace(&mut answer.reason, reason);
+            answer.notes.insert(0, format!("Otherwise: {by_acls}"));
             answer.allowed = None;
         }
         answer
     }
 
-    fn range<'a>(
+    /// Runs the authorizer for the best and the worst case of the client's address.
+    fn decide_for_addresses<'a>(
         &self,
         rules: &AuthorizerRules,
         principal: &Principal,
         entries: &[&'a Acl],
-    ) -> Range<'a> {
+    ) -> DecisionRange<'a> {
         let host = self.host.map(Host::new);
-        [true, false].map(|is_best| {
+        [true, false].map(|is_best_case| {
             decide(
                 rules,
                 entries.iter().copied(),
@@ -408,13 +444,15 @@ impl Question<'_> {
                 |acl| match &host {
                     Some(host) => host.is_in(acl),
                     None if is_host_name(acl) => false,
-                    None => acl.host == WILDCARD || (acl.permission_type == ALLOW) == is_best,
+                    // In the best case, each ALLOW for one host matches; in the worst, each DENY.
+                    None => acl.host == WILDCARD || (acl.permission_type == ALLOW) == is_best_case,
                 },
             )
         })
     }
 
-    fn of_one(
+    /// The decision for one principal. `entries` are the ACLs that match the resource.
+    fn answer_for_principal(
         &self,
         nodes: DecidingNodes,
         rules: &AuthorizerRules,
@@ -422,13 +460,15 @@ impl Question<'_> {
         entries: &[&Acl],
         evidence: Evidence<'_>,
     ) -> Answer {
-        let range @ [best, worst] = self.range(rules, principal, entries);
+        let range @ [best, worst] = self.decide_for_addresses(rules, principal, entries);
         let mut answer = Answer {
-            allowed: outcome(range),
+            allowed: allowed_for_all_addresses(range),
             ..Answer::default()
         };
         let who = quote(&principal.to_string());
         let operation = operation_name(self.operation.code());
+
+        // A grant cites what allows even the worst address, and a denial what denies even the best.
         let deciding = if answer.allowed == Some(true) {
             worst
         } else {
@@ -438,7 +478,7 @@ impl Question<'_> {
 
         let mut allow = |grant: Grant| answer.grant.insert(grant).line("Allowed");
         answer.reason = match (answer.allowed, deciding) {
-            (None, _) => BY_ADDRESS.to_owned(),
+            (None, _) => DEPENDS_ON_ADDRESS.to_owned(),
             (_, Reason::SuperUser) => allow(Grant::SuperUser {
                 principal: who,
                 nodes,
@@ -452,6 +492,7 @@ impl Question<'_> {
             _ => format!("Denied: no ACL of the resource allows {operation} to {who}."),
         };
 
+        // Cite the principal's other ACLs that a reader might expect to decide.
         let host = self.host.map(Host::new);
         for acl in entries
             .iter()
@@ -460,91 +501,147 @@ impl Question<'_> {
             let applies =
                 is_to(acl, self.operation) && host.as_ref().is_none_or(|host| host.is_in(acl));
             let allows = acl.permission_type == ALLOW;
-            let words = match (answer.allowed, deciding) {
+            let relation = match (answer.allowed, deciding) {
                 (None, _) if applies => "It matches",
                 (Some(false), Reason::Entry(_)) if applies && allows => "It overrides",
                 (Some(false), Reason::Default(_)) if allows => "Not enough",
                 _ => continue,
             };
-            answer.notes.push(format!("{words}: {}.", cite(acl)));
+            answer.notes.push(format!("{relation}: {}.", cite(acl)));
         }
 
         if answer.allowed != Some(false) {
             return answer;
         }
+
         // A denial may come from an ACL that was meant to allow this, but has a mistake.
         let (kind, name) = self.resource.parts();
-        let all = evidence.acls.by_id().values();
-        let allowing = all.filter(|acl| acl.resource_type == kind && acl.permission_type == ALLOW);
+        let acls = evidence.acls.by_id().values();
+        let allowing = acls.filter(|acl| acl.resource_type == kind && acl.permission_type == ALLOW);
         for acl in allowing.filter(|acl| is_for(acl, principal) && is_to(acl, self.operation)) {
-            let note =
-                mistake(acl, name).map(|why| format!("Never matches, as {why}: {}.", cite(acl)));
+            let note = why_never_matches(acl, name)
+                .map(|why| format!("Never matches, as {why}: {}.", cite(acl)));
             answer.notes.extend(note);
         }
         answer
     }
 
-    /// `User:*` stands for all users that no entry names.
-    fn of_all(&self, rules: &AuthorizerRules, entries: &[&Acl]) -> Answer {
-        const EVERYONE: &str = "User:*";
-        let mut by_name: BTreeMap<&str, Vec<&Acl>> = BTreeMap::new();
-        for acl in entries.iter().filter(|it| is_to(it, self.operation)) {
-            by_name.entry(&acl.principal).or_default().push(acl);
+    /// Lists the principals that the ACLs or `super.users` name, each with its decision. `User:*`
+    /// stands for all users that no ACL names.
+    fn list_principals(&self, rules: &AuthorizerRules, entries: &[&Acl]) -> Answer {
+        let mut listed = self.decide_for_each_principal(rules, entries);
+        listed.sort_by_key(|principal| Reverse(Answer::rank(principal.allowed)));
+
+        let count_with = |allowed| {
+            listed
+                .iter()
+                .filter(|principal| principal.allowed == allowed)
+                .count()
+        };
+        let allowed_count = count_with(Some(true));
+        let by_address_count = count_with(None);
+        let is_everyone_allowed = listed
+            .iter()
+            .any(|principal| principal.name == EVERYONE && principal.allowed == Some(true));
+
+        let operation = operation_name(self.operation.code());
+        let reason = match (allowed_count, by_address_count) {
+            _ if is_everyone_allowed => format!("Every user that no ACL denies may {operation}."),
+            (0, 0) => format!("No principal may {operation}."),
+            (0, _) => DEPENDS_ON_ADDRESS.to_owned(),
+            (_, 0) => format!("{} may {operation}.", count(allowed_count, "principal")),
+            _ => format!(
+                "{} may {operation}, and others from some addresses.",
+                count(allowed_count, "principal")
+            ),
+        };
+        let is_known = allowed_count > 0 || by_address_count == 0;
+        Answer {
+            allowed: is_known.then_some(allowed_count > 0),
+            reason,
+            notes: listed.iter().map(ListedPrincipal::line).collect(),
+            principals: listed.iter().map(ListedPrincipal::json).collect(),
+            ..Answer::default()
         }
-        let common = by_name.get(EVERYONE).cloned().unwrap_or_default();
-        let others = rules.super_users.iter().map(String::as_str);
-        for name in others.chain(entries.is_empty().then_some(EVERYONE)) {
-            by_name.entry(name).or_default();
+    }
+
+    /// The decision for each principal that [`Self::list_principals`] lists, sorted by name.
+    fn decide_for_each_principal<'a>(
+        &self,
+        rules: &'a AuthorizerRules,
+        entries: &[&'a Acl],
+    ) -> Vec<ListedPrincipal<'a>> {
+        let mut acls_by_principal: BTreeMap<&str, Vec<&Acl>> = BTreeMap::new();
+        for acl in entries.iter().filter(|acl| is_to(acl, self.operation)) {
+            acls_by_principal
+                .entry(&acl.principal)
+                .or_default()
+                .push(acl);
         }
-        let (mut answer, mut rows) = (Answer::default(), Vec::new());
-        for (name, own) in by_name {
+        let wildcard_acls = acls_by_principal.get(EVERYONE).cloned().unwrap_or_default();
+
+        // Super users need no ACL. Nor does anyone else if the resource has none, and the default
+        // allows it.
+        let super_users = rules.super_users.iter().map(String::as_str);
+        for name in super_users.chain(entries.is_empty().then_some(EVERYONE)) {
+            acls_by_principal.entry(name).or_default();
+        }
+
+        let mut listed = Vec::new();
+        for (name, principal_acls) in acls_by_principal {
             let Ok(principal) = parse_principal(name) else {
                 continue;
             };
-            let range @ [best, worst] =
-                self.range(rules, &principal, &[&own[..], &common].concat());
-            let (rank, words, reason) = match outcome(range) {
-                Some(true) => (0, "may", worst),
-                None => (1, "may, depending on its address (--host)", best),
-                Some(false) => (2, "may not", best),
-            };
-            let why = match reason {
+            let acls = [&principal_acls[..], &wildcard_acls].concat();
+            let range @ [best, worst] = self.decide_for_addresses(rules, &principal, &acls);
+            let allowed = allowed_for_all_addresses(range);
+            let deciding = if allowed == Some(true) { worst } else { best };
+            let reason = match deciding {
                 Reason::SuperUser => "a super user".to_owned(),
                 Reason::Entry(acl) => describe(acl),
                 Reason::Default(_) if entries.is_empty() => "the resource has no ACL".to_owned(),
                 Reason::Default(_) => "no ACL allows it".to_owned(),
             };
-            let row = json!({"principal": name, "allowed": outcome(range), "reason": why});
-            rows.push((rank, format!("{} {words}: {why}.", OneLine(name)), row));
+            listed.push(ListedPrincipal {
+                name,
+                allowed,
+                reason,
+            });
         }
-        rows.sort_by_key(|(rank, ..)| *rank);
-        let ranked = |rank| rows.iter().filter(move |it| it.0 == rank);
-        let is_open = ranked(0).any(|(.., row)| row["principal"] == EVERYONE);
-        let operation = operation_name(self.operation.code());
-        let (sure, unsure) = (ranked(0).count(), ranked(1).count());
-        answer.reason = match (sure, unsure) {
-            _ if is_open => format!("Every user that no ACL denies may {operation}."),
-            (0, 0) => format!("No principal may {operation}."),
-            (0, _) => BY_ADDRESS.to_owned(),
-            (_, 0) => format!("{} may {operation}.", count(sure, "principal")),
-            _ => format!(
-                "{} may {operation}, and others from some addresses.",
-                count(sure, "principal")
-            ),
-        };
-        answer.allowed = (sure > 0 || unsure == 0).then_some(sure > 0);
-        (answer.notes, answer.principals) =
-            rows.into_iter().map(|(_, note, row)| (note, row)).unzip();
-        answer
+        listed
     }
 }
 
-/// Adds an entry to `cited`, and returns it in words.
+/// One principal in the list of who has a permission.
+struct ListedPrincipal<'a> {
+    name: &'a str,
+    /// Whether the principal has the permission, or `None` if that depends on its address.
+    allowed: Option<bool>,
+    reason: String,
+}
+
+impl ListedPrincipal<'_> {
+    fn line(&self) -> String {
+        let verb = match self.allowed {
+            Some(true) => "may",
+            None => "may, depending on its address (--host)",
+            Some(false) => "may not",
+        };
+        format!("{} {verb}: {}.", OneLine(self.name), self.reason)
+    }
+
+    fn json(&self) -> Value {
+        json!({"principal": self.name, "allowed": self.allowed, "reason": self.reason})
+    }
+}
+
+/// Adds the JSON of an ACL to `cited`, and returns the ACL in words, with the time it was added.
 fn cite(acl: &Acl, evidence: Evidence<'_>, cited: &mut Vec<Value>) -> String {
     let mut named = evidence.acls.named(acl.resource_type, &acl.resource_name);
     let added = named
-        .find(|(_, it)| ***it == *acl)
+        .find(|(_, stored)| ***stored == *acl)
         .and_then(|(id, _)| (evidence.added)(*id));
+
     cited.push(json!({
         "resourceType": resource_name(acl.resource_type),
         "resourceName": acl.resource_name,
@@ -555,7 +652,8 @@ fn cite(acl: &Acl, evidence: Evidence<'_>, cited: &mut Vec<Value>) -> String {
         "permissionType": permission_name(acl.permission_type),
         "added": added.map(iso_time),
     }));
-    let when = added.map(|it| format!(" (added {})", clock(it, evidence.now)));
+
+    let when = added.map(|time| format!(" (added {})", clock(time, evidence.now)));
     describe(acl) + &when.unwrap_or_default()
 }
 

@@ -25,7 +25,7 @@ fn add(image: &mut Image, cells: &[&str]) {
 }
 
 fn answer(question: &Question<'_>, image: &Image) -> Answer {
-    question.of_resource(question.deciding_nodes(), evidence(image))
+    question.answer_for_resource(question.deciding_nodes(), evidence(image))
 }
 
 fn evidence(image: &Image) -> Evidence<'_> {
