@@ -1,7 +1,9 @@
-//! Findings that the user has accepted. They leave the verdict, but stay counted.
+//! The rules with which the user accepts findings. An accepted finding no longer affects the
+//! verdict, but is still counted.
 
 use std::collections::BTreeSet;
 use std::str::FromStr;
+use std::sync::Arc;
 
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
@@ -13,29 +15,32 @@ use super::checks::table::{Check, Trait};
 use super::finding::{Finding, Severity};
 use super::verdict::Verdict;
 
-/// The key in the file of a node or of a profile.
+/// The name of the config with the rules, in a node's `server.properties` or in a profile.
 pub const KEY: &str = "kraftd.ignore";
-const NOTATION: &str = "write CHECK, CHECK:topic=PATTERN or CHECK:broker=ID, and optionally \
+const SYNTAX_HINT: &str = "write CHECK, CHECK:topic=PATTERN or CHECK:broker=ID, and optionally \
                         :until=2027-01-31 after that";
 
+/// Which findings of its check a rule accepts.
 #[derive(Clone, Debug)]
-enum Target {
+enum RuleTarget {
     All,
     Topics(Regex),
     Broker(i32),
 }
 
+/// One rule, written as `CHECK[:topic=PATTERN|:broker=ID][:until=TIME]`.
 #[derive(Clone, Debug)]
-struct Rule {
+struct AcceptanceRule {
     check: Check,
-    target: Target,
+    target: RuleTarget,
+    /// The time at which the rule expires.
     until: Option<Timestamp>,
 }
 
-/// Parses rules that are separated by commas.
+/// The user's rules for accepting findings. It is parsed from a comma-separated list.
 #[derive(Clone, Debug, Default)]
 pub struct Acceptance {
-    rules: Vec<Rule>,
+    rules: Vec<AcceptanceRule>,
 }
 
 impl FromStr for Acceptance {
@@ -47,15 +52,16 @@ impl FromStr for Acceptance {
             .map(str::trim)
             .filter(|text| !text.is_empty());
         Ok(Self {
-            rules: texts.map(rule).collect::<Result<_, _>>()?,
+            rules: texts.map(parse_rule).collect::<Result<_, _>>()?,
         })
     }
 }
 
-fn rule(text: &str) -> Result<Rule, Failure> {
-    let invalid = || FailureKind::Invalid.with(format!("'{}' is invalid: {NOTATION}", quote(text)));
+fn parse_rule(text: &str) -> Result<AcceptanceRule, Failure> {
+    let invalid =
+        || FailureKind::Invalid.with(format!("'{}' is invalid: {SYNTAX_HINT}", quote(text)));
     let (rest, until) = match text.split_once(":until=") {
-        Some((rest, time)) => (rest, Some(end(time).ok_or_else(invalid)?)),
+        Some((rest, time)) => (rest, Some(parse_expiry(time).ok_or_else(invalid)?)),
         None => (text, None),
     };
     let (name, target) = rest
@@ -69,12 +75,12 @@ fn rule(text: &str) -> Result<Rule, Failure> {
     };
 
     let target = match target.map(|target| target.split_once('=')) {
-        None => Target::All,
+        None => RuleTarget::All,
         Some(Some(("broker", id))) if !check.has(Trait::OfTopics) => {
-            Target::Broker(id.parse().ok().filter(|id| *id >= 0).ok_or_else(invalid)?)
+            RuleTarget::Broker(id.parse().ok().filter(|id| *id >= 0).ok_or_else(invalid)?)
         }
         Some(Some(("topic", pattern))) if check.has(Trait::OfTopics) => {
-            Target::Topics(topics(pattern).ok_or_else(invalid)?)
+            RuleTarget::Topics(parse_topic_pattern(pattern).ok_or_else(invalid)?)
         }
         Some(Some((kind @ ("broker" | "topic"), _))) => {
             let message = format!("{check} is not about single {kind}s");
@@ -82,36 +88,38 @@ fn rule(text: &str) -> Result<Rule, Failure> {
         }
         Some(_) => return Err(invalid()),
     };
-    Ok(Rule {
+    Ok(AcceptanceRule {
         check,
         target,
         until,
     })
 }
 
-/// A `*` stands for any characters.
-fn topics(pattern: &str) -> Option<Regex> {
+/// Compiles a topic name in which `*` stands for any characters. `None` if the pattern is invalid.
+fn parse_topic_pattern(pattern: &str) -> Option<Regex> {
     let is_valid = |letter: char| letter.is_ascii_alphanumeric() || "._-*".contains(letter);
+    if pattern.is_empty() || !pattern.chars().all(is_valid) {
+        return None;
+    }
+
     let parts = Vec::from_iter(pattern.split('*').map(regex::escape));
-    Regex::new(&format!("^{}$", parts.join(".*")))
-        .ok()
-        .filter(|_| !pattern.is_empty() && pattern.chars().all(is_valid))
+    Regex::new(&format!("^{}$", parts.join(".*"))).ok()
 }
 
-/// A duration would begin anew with each command, and so never end.
-fn end(text: &str) -> Option<Timestamp> {
-    let in_utc = || {
-        TimeZone::UTC
-            .to_timestamp(text.parse::<DateTime>().ok()?)
-            .ok()
+/// Parses a date or a time, which is in UTC unless it has an offset. A duration is not allowed: it
+/// would begin anew with each command, and so never end.
+fn parse_expiry(text: &str) -> Option<Timestamp> {
+    let parse_as_utc = || {
+        let date_time = text.parse::<DateTime>().ok()?;
+        TimeZone::UTC.to_timestamp(date_time).ok()
     };
-    Some(Timestamp(
-        text.parse().ok().or_else(in_utc)?.as_millisecond(),
-    ))
+    let time = text.parse().ok().or_else(parse_as_utc)?;
+    Some(Timestamp(time.as_millisecond()))
 }
 
 impl Acceptance {
-    fn targets(&self, check: Check, now: Timestamp) -> impl Iterator<Item = &Target> {
+    /// The targets of the rules for this check that have not expired.
+    fn active_targets(&self, check: Check, now: Timestamp) -> impl Iterator<Item = &RuleTarget> {
         let rules = self
             .rules
             .iter()
@@ -119,59 +127,68 @@ impl Acceptance {
         rules.map(|rule| &rule.target)
     }
 
-    /// Whether rules accept some topics of a check, and none accepts the whole check.
+    /// Whether the check has rules, and all of them accept only certain topics.
     pub(super) fn selects_topics(&self, check: Check, now: Timestamp) -> bool {
-        let mut targets = self.targets(check, now).peekable();
-        targets.peek().is_some() && targets.all(|target| matches!(target, Target::Topics(_)))
+        let mut targets = self.active_targets(check, now).peekable();
+        targets.peek().is_some() && targets.all(|target| matches!(target, RuleTarget::Topics(_)))
     }
 
     /// Explains each rule that accepts nothing, although its check has a finding.
     pub fn notes(&self, verdict: &Verdict, now: Timestamp) -> BTreeSet<String> {
-        let note = |&Rule {
-                        check,
-                        ref target,
-                        until,
-                    }: &Rule| {
-            let is_of_check = |found: &&Finding| found.check == check;
-            let found = verdict.findings().iter().find(is_of_check)?;
-            let why = match target {
-                _ if verdict.accepted().iter().any(|other| other.check == check) => return None,
-                _ if until.is_some_and(|end| end <= now) => "has expired",
-                Target::Topics(_) => "matches none of its topics; only * is a wildcard",
-                Target::Broker(_) if found.brokers.is_empty() => {
+        let note_for = |rule: &AcceptanceRule| {
+            let check = rule.check;
+            let is_of_check = |finding: &&Finding| finding.check == check;
+            let finding = verdict.findings().iter().find(is_of_check)?;
+            if verdict
+                .accepted()
+                .iter()
+                .any(|accepted| accepted.check == check)
+            {
+                return None;
+            }
+
+            let why = match rule.target {
+                _ if rule.until.is_some_and(|end| end <= now) => "has expired",
+                RuleTarget::Topics(_) => "matches none of its topics; only * is a wildcard",
+                RuleTarget::Broker(_) if finding.brokers.is_empty() => {
                     "names a broker, but the finding is not about a broker"
                 }
-                Target::Broker(_) if may_accept(found) => "does not name all nodes of the finding",
-                Target::All | Target::Broker(_) => "cannot accept a Critical or Unknown finding",
+                RuleTarget::Broker(_) if may_accept(finding) => {
+                    "does not name all nodes of the finding"
+                }
+                RuleTarget::All | RuleTarget::Broker(_) => {
+                    "cannot accept a Critical or Unknown finding"
+                }
             };
             Some(format!("the rule for {check} {why}"))
         };
-        self.rules.iter().filter_map(note).collect()
+        self.rules.iter().filter_map(note_for).collect()
     }
 
     pub(super) fn covers_topic(&self, check: Check, topic: &str, now: Timestamp) -> bool {
-        self.targets(check, now)
-            .any(|target| matches!(target, Target::Topics(pattern) if pattern.is_match(topic)))
+        self.active_targets(check, now)
+            .any(|target| matches!(target, RuleTarget::Topics(pattern) if pattern.is_match(topic)))
     }
 
+    /// Whether the rules accept the finding: its whole check, all its brokers, or all its topics.
     pub(super) fn covers(&self, finding: &Finding, now: Timestamp) -> bool {
-        let targets = || self.targets(finding.check, now);
-        let has_broker =
-            |id| targets().any(|target| matches!(target, Target::Broker(own) if own == id));
-        let is_named = targets().any(|target| matches!(target, Target::All))
-            || (!finding.brokers.is_empty()
-                && finding.controller.is_none()
-                && finding.brokers.iter().all(has_broker))
-            || (!finding.topics.is_empty()
-                && finding
-                    .topics
-                    .iter()
-                    .all(|topic| self.covers_topic(finding.check, topic, now)));
-        is_named && may_accept(finding)
+        let targets = || self.active_targets(finding.check, now);
+        let names_broker =
+            |id| targets().any(|target| matches!(target, RuleTarget::Broker(named) if named == id));
+        let names_topic = |topic: &Arc<str>| self.covers_topic(finding.check, topic, now);
+
+        let names_whole_check = targets().any(|target| matches!(target, RuleTarget::All));
+        let names_all_brokers = !finding.brokers.is_empty()
+            && finding.controller.is_none()
+            && finding.brokers.iter().all(names_broker);
+        let names_all_topics =
+            || !finding.topics.is_empty() && finding.topics.iter().all(names_topic);
+        (names_whole_check || names_all_brokers || names_all_topics()) && may_accept(finding)
     }
 }
 
-/// No rule covers an outage, or a lack of evidence.
+/// Whether a rule can accept the finding at all. No rule can accept an outage or a lack of
+/// evidence.
 const fn may_accept(finding: &Finding) -> bool {
     matches!(finding.severity, Severity::Degraded | Severity::Advice)
 }

@@ -1,6 +1,6 @@
 //! What an outage or a loss in the topics of Kafka's coordinators does to applications.
 //!
-//! These topics have no owner to tell, and their names do not say who depends on them.
+//! No application owns these topics, and their names do not say who depends on them.
 
 use kraftd_core::types::format::count;
 
@@ -32,7 +32,7 @@ impl CoordinatorTopic {
 
     /// What applications notice while a partition is in this condition, as a clause. A coordinator
     /// writes with `acks=all`, so it also fails below the minimum ISR.
-    const fn outage(self, condition: Condition) -> Option<&'static str> {
+    const fn outage_clause(self, condition: Condition) -> Option<&'static str> {
         Some(match (self, condition) {
             (_, Condition::UnderReplicated | Condition::Reassigning) => return None,
             (Self::Offsets, Condition::Offline) => "the consumer groups stored there stop",
@@ -50,17 +50,18 @@ impl CoordinatorTopic {
         })
     }
 
-    /// The sentence, without its period, for so many partitions in this condition.
+    /// Says what applications notice if this many partitions of the topic are in this condition.
+    /// The sentence has no final period.
     pub(crate) fn effect(self, condition: Condition, partitions: usize) -> Option<String> {
-        let outage = self.outage(condition)?;
+        let outage_clause = self.outage_clause(condition)?;
         let partitions = count(partitions, "partition");
         Some(format!(
-            "With {partitions} of {} affected, {outage}",
+            "With {partitions} of {} affected, {outage_clause}",
             self.name()
         ))
     }
 
-    /// What the records of the topic mean to applications.
+    /// What the records of the topic are, in the terms of an application.
     const fn content(self) -> &'static str {
         match self {
             Self::Offsets => "the committed offsets of consumer groups",
@@ -69,8 +70,8 @@ impl CoordinatorTopic {
         }
     }
 
-    /// What follows from a loss of these records, and where the guide has the repair.
-    const fn aftermath(self) -> &'static str {
+    /// What follows from a loss of the topic's records, and where the guide describes the repair.
+    const fn loss_advice(self) -> &'static str {
         match self {
             Self::Offsets => {
                 "A group with older offsets reads messages again, and one without offsets skips \
@@ -88,18 +89,19 @@ impl CoordinatorTopic {
         }
     }
 
-    /// The warning before an election in an offline partition of this topic.
+    /// The warning to show before an election in an offline partition of this topic.
     pub(crate) fn election_risk(self) -> String {
         format!(
             "An unclean election or an empty disk in {} can lose {}. {}",
             self.name(),
             self.content(),
-            self.aftermath()
+            self.loss_advice()
         )
     }
 }
 
-/// Further sentences for a finding about a possible loss in `topics`, each after a space.
+/// What a possible loss in `topics` means for applications, as sentences to append to a finding.
+/// Each sentence starts with a space.
 pub(crate) fn after_loss<'a>(topics: impl Iterator<Item = &'a str>) -> String {
     let mut affected = Vec::from_iter(topics.filter_map(CoordinatorTopic::named));
     affected.sort_unstable();
@@ -109,7 +111,7 @@ pub(crate) fn after_loss<'a>(topics: impl Iterator<Item = &'a str>) -> String {
             " In {}, {} may be lost. {}",
             topic.name(),
             topic.content(),
-            topic.aftermath()
+            topic.loss_advice()
         )
     });
     sentences.collect()

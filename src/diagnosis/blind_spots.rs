@@ -1,4 +1,5 @@
-//! What a verdict could not see, and which flag or permission would add it, in one line.
+//! The line of a verdict that says what kraftd could not see, and which flag or permission would
+//! show it.
 
 use kraftd_common::FailureKind;
 use kraftd_common::reason::{Reason, Right};
@@ -9,19 +10,19 @@ use super::facts::subject::Subject;
 
 /// What would give kraftd the missing facts.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Fix {
+enum GapFix {
     ReachControllers,
-    ClusterAction,
-    NameBrokers,
+    GrantClusterAction,
+    PassBootstrapServer,
     Permission(Right),
     EnableQueries,
-    /// A command does not watch for long enough.
-    Observe,
-    /// A query has failed or has no answer yet, or a finding names the cause.
+    /// The facts need a long observation, for which a single command does not run long enough.
+    RunObserver,
+    /// kraftd knows no fix: a query has failed or has no answer yet, or a finding names the cause.
     Unknown,
 }
 
-impl Fix {
+impl GapFix {
     fn of(subject: &Subject<'_>, gap: &Gap) -> Self {
         let source = &subject.facts.source;
         let view = source.broker_view();
@@ -31,10 +32,10 @@ impl Fix {
             .is_some_and(|why| why.kind == FailureKind::Denied);
 
         match (&gap.reason, gap.need) {
-            (Reason::Denied(right), _) => Self::Permission(*right),
-            (Reason::NotAsked, _) => Self::NameBrokers,
+            (Reason::Denied(permission), _) => Self::Permission(*permission),
+            (Reason::NotAsked, _) => Self::PassBootstrapServer,
             (Reason::TurnedOff, _) => Self::EnableQueries,
-            (Reason::Other(_), Need::Transactions) => Self::Observe,
+            (Reason::Other(_), Need::Transactions) => Self::RunObserver,
             (_, Need::TopicSettings) => Self::Permission(Right::DescribeTopicConfigs),
             _ if view.is_some_and(|view| view.is_isolated()) => Self::Unknown,
             (_, Need::AllTopics) => Self::Permission(Right::DescribeTopics),
@@ -43,7 +44,7 @@ impl Fix {
             }
             (Reason::Other(_), need) if view.is_some() && need.is_of_controllers() => {
                 if is_denied {
-                    Self::ClusterAction
+                    Self::GrantClusterAction
                 } else {
                     Self::ReachControllers
                 }
@@ -55,8 +56,8 @@ impl Fix {
     const fn text(self) -> &'static str {
         match self {
             Self::ReachControllers => "needs a reachable --bootstrap-controller",
-            Self::ClusterAction => "needs CLUSTER_ACTION on the cluster",
-            Self::NameBrokers => "needs `kraftd status --bootstrap-server`",
+            Self::GrantClusterAction => "needs CLUSTER_ACTION on the cluster",
+            Self::PassBootstrapServer => "needs `kraftd status --bootstrap-server`",
             Self::Permission(Right::DescribeCluster) => "needs DESCRIBE on the cluster",
             Self::Permission(Right::DescribeConfigs) => "needs DESCRIBE_CONFIGS on the cluster",
             Self::Permission(Right::DescribeTopics) => "needs DESCRIBE on all topics",
@@ -64,7 +65,7 @@ impl Fix {
             Self::Permission(Right::DescribeGroups) => {
                 "needs DESCRIBE on the groups with the prefix kraftd-probe-"
             }
-            Self::Observe => "needs `kraftd observe`",
+            Self::RunObserver => "needs `kraftd observe`",
             Self::EnableQueries => {
                 "turned off by kraftd.sick.broker.action or kraftd.election.compare.ms"
             }
@@ -73,7 +74,8 @@ impl Fix {
     }
 }
 
-/// A few words that cover several kinds of facts, so that the line stays short.
+/// The area of the cluster to which a missing fact belongs. Several kinds of facts share an area,
+/// so that the line stays short.
 const fn area(need: Need) -> &'static str {
     match need {
         Need::Metadata => "partitions",
@@ -93,21 +95,24 @@ const fn area(need: Need) -> &'static str {
     }
 }
 
-/// Such as `Not checked: disks, replication (needs DESCRIBE on the cluster)`, without a full stop.
-/// `None` if each check that can apply to this cluster has its facts.
+/// Builds a line such as `Not checked: disks, replication (needs DESCRIBE on the cluster)`, without
+/// a final period. `None` if each check that can apply to this cluster has its facts.
 pub(super) fn line(subject: &Subject<'_>, gaps: &[Gap]) -> Option<String> {
-    let mut groups = Vec::<(Fix, Vec<&str>)>::new();
+    // Group the areas by their fix. Each area appears only once, under its first fix.
+    let mut groups = Vec::<(GapFix, Vec<&str>)>::new();
     for gap in gaps.iter().filter(|gap| gap.can_close(subject)) {
-        let fix = Fix::of(subject, gap);
+        let fix = GapFix::of(subject, gap);
         let area = match fix {
-            Fix::ReachControllers | Fix::ClusterAction => "the controllers and their metadata log",
+            GapFix::ReachControllers | GapFix::GrantClusterAction => {
+                "the controllers and their metadata log"
+            }
             _ => area(gap.need),
         };
         if groups.iter().any(|(_, areas)| areas.contains(&area)) {
             continue;
         }
 
-        match groups.iter_mut().find(|(known, _)| *known == fix) {
+        match groups.iter_mut().find(|(group_fix, _)| *group_fix == fix) {
             Some((_, areas)) => areas.push(area),
             None => groups.push((fix, vec![area])),
         }

@@ -1,16 +1,18 @@
-//! What a verdict is about, in a few words.
+//! Which areas of a cluster a verdict covers, and which it does not.
 
 use super::facts::needs::{Gap, Need};
 use super::facts::subject::Subject;
 
-/// kraftd observes the quorum, the brokers and the replicas. It is no client of an application.
+/// What no verdict covers. kraftd observes the quorum, the brokers and the replicas, but does not
+/// act as an application's client.
 const NOT_COVERED: &str =
     "Not covered: clients' credentials, ACLs, quotas, consumer offsets and messages.";
-/// Only the metadata log has the history.
+/// What a verdict does not cover with broker access only, because only the metadata log has the
+/// history.
 const NOT_COVERED_WITHOUT_LOG: &str = "Not covered: clients' credentials, ACLs, quotas, consumer \
     offsets and messages; with broker access only, also recent changes.";
 
-/// Each word with the facts behind it.
+/// The areas that a verdict can call checked, each with the facts that it needs for that.
 const AREAS: [(&str, &[Need]); 6] = [
     ("quorum", &[Need::Leader]),
     ("brokers", &[Need::Metadata]),
@@ -21,7 +23,9 @@ const AREAS: [(&str, &[Need]); 6] = [
 ];
 
 pub(super) struct Coverage {
+    /// The names of the areas for which no fact is missing.
     pub(super) checked: Vec<&'static str>,
+    /// The sentence about what the verdict does not cover.
     pub(super) not_covered: &'static str,
 }
 
@@ -33,7 +37,7 @@ impl Coverage {
         let areas = AREAS.iter().filter(|(_, needs)| needs.iter().all(is_known));
 
         Self {
-            checked: areas.map(|(word, _)| *word).collect(),
+            checked: areas.map(|(name, _)| *name).collect(),
             not_covered: match source.broker_view() {
                 Some(_) => NOT_COVERED_WITHOUT_LOG,
                 None => NOT_COVERED,

@@ -1,5 +1,5 @@
-//! Runs all rules on the facts. Each check finds something, passes, or names the fact that it
-//! lacks.
+//! Runs all checks on the facts, and builds the verdict. Each check finds something, passes, or
+//! names the fact that it lacks.
 
 use std::cmp::Reverse;
 
@@ -24,9 +24,11 @@ use super::recurrence;
 use super::remedies::explain::explain_topic;
 use super::verdict::Verdict;
 
-/// The only way to a verdict: commands, pages and metrics all call this function.
+/// Diagnoses a cluster. This is the only way to a verdict: commands, pages and metrics all call it.
 pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
     let gaps = subject.gaps();
+
+    // Drop the observations that prove nothing during the present operation, such as a start.
     let context = Context::of(subject);
     let evidence = context.valid_evidence(subject.facts);
     let subject = &Subject {
@@ -45,25 +47,34 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
         survey: &survey,
         acceptance,
     });
-    findings.retain(|found| !gaps_of(found.check).any(|gap| gap.need.misleads_if_missing()));
-    // A topic that hides its settings seems to have the defaults.
+
+    // A check that lacks facts can find something that is not there. For example, a topic whose
+    // configs are hidden seems to have the defaults.
+    findings.retain(|finding| !gaps_of(finding.check).any(|gap| gap.need.misleads_if_missing()));
     let reads_defaults = |check| [Check::NotCompacted, Check::MinIsrInFiles].contains(&check);
-    findings.retain(|found| !reads_defaults(found.check) || gaps_of(found.check).next().is_none());
-    // The changes that an observer sees at the brokers lack their causes.
+    findings.retain(|finding| {
+        !reads_defaults(finding.check) || gaps_of(finding.check).next().is_none()
+    });
+
+    // Without the metadata log, an observer sees changes at the brokers, but not their causes.
     let has_log = !subject.lacks(Need::Log);
-    findings.retain(|found| has_log || !found.check.needs().contains(&Need::History));
+    findings.retain(|finding| has_log || !finding.check.needs().contains(&Need::History));
 
     context.adapt_advice(subject, &mut findings);
     let mut explanations = explain_topic(subject);
     if context.quorum == QuorumPhase::Leaderless {
-        explanations.iter_mut().for_each(frozen::defer_remedies);
+        for explanation in &mut explanations {
+            frozen::defer_remedies(explanation);
+        }
     }
 
     recurrence::add_absent(subject, &mut findings);
-    findings.sort_by_key(rank);
+    findings.sort_by_key(display_order);
     let accepted = findings
-        .extract_if(.., |found| acceptance.covers(found, subject.now))
+        .extract_if(.., |finding| acceptance.covers(finding, subject.now))
         .collect();
+
+    // A check with a gap counts as skipped only if kraftd could get the fact in this cluster.
     let unchecked = Check::ALL
         .iter()
         .copied()
@@ -104,28 +115,38 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
     verdict
 }
 
-/// Of equally bad problems, those of the quorum stay first, because they make the others stale.
-/// Then come observed causes, the others by their worst effect, and last the guesses. A lack of
-/// evidence follows the findings that may explain it.
-fn rank(finding: &Finding) -> impl Ord + use<> {
-    let (check, worst) = (finding.check, finding.effects.first());
-    let is_of_metadata = worst.is_some() || (finding.is_problem() && !finding.brokers.is_empty());
-    let effect = worst.map(|worst| (worst.condition as usize, Reverse(worst.partitions.count)));
+/// The sort key of findings: by severity first.
+///
+/// Among equally severe ones, those about the quorum come first, because they make the others
+/// stale. Then come observed causes, then the others by their worst effect, and last the guesses. A
+/// lack of evidence follows the findings that may explain it.
+fn display_order(finding: &Finding) -> impl Ord + use<> {
+    let check = finding.check;
+    let worst_effect = finding.effects.first();
+    let is_lack_of_evidence = check == Check::PartialView;
+    let loss_order = if check.has(Trait::Loss) {
+        check as usize
+    } else {
+        usize::MAX
+    };
+    let is_about_brokers =
+        worst_effect.is_some() || (finding.is_problem() && !finding.brokers.is_empty());
+    let effect_order = worst_effect.map_or((usize::MAX, Reverse(0)), |effect| {
+        (effect.condition as usize, Reverse(effect.partitions.count))
+    });
+
     (
         finding.severity,
-        check == Check::PartialView,
-        if check.has(Trait::Loss) {
-            check as usize
-        } else {
-            usize::MAX
-        },
-        is_of_metadata,
+        is_lack_of_evidence,
+        loss_order,
+        is_about_brokers,
         !check.has(Trait::Cause),
         check.has(Trait::Guess),
-        effect.unwrap_or((usize::MAX, Reverse(0))),
+        effect_order,
     )
 }
 
+/// Sets the verdict's severity, title, summary and headline from its findings.
 fn summarize(subject: &Subject<'_>, verdict: &mut Verdict) {
     let worst = verdict.problems().next();
     if let Some((worst, entry)) = worst.zip(verdict.entries().first()) {
@@ -140,10 +161,11 @@ fn summarize(subject: &Subject<'_>, verdict: &mut Verdict) {
             None => cause.text.clone(),
         };
 
-        // A present problem leads, but the summary must also explain a verdict that is worse.
+        // The summary starts with a present problem. If a recurring problem that is absent at the
+        // moment makes the verdict worse, the summary must name that too.
         let has_present_reason = verdict
             .problems()
-            .any(|found| found.absent_since.is_none() && found.severity == severity);
+            .any(|finding| finding.absent_since.is_none() && finding.severity == severity);
         if cause.absent_since.is_none() && !has_present_reason {
             summary += &format!(" {}", worst.text);
         }
@@ -167,24 +189,28 @@ fn summarize(subject: &Subject<'_>, verdict: &mut Verdict) {
         verdict.summary += " Messages may have been lost earlier.";
     }
     verdict.headline.clone_from(&verdict.summary);
+
+    // A followed log directory cannot prove that the cluster is healthy.
     let follows_files = subject
         .facts
         .node
         .iter()
         .any(|node| node.status.source.is_some());
     if follows_files && subject.scope == Scope::Cluster {
-        (verdict.severity, verdict.title) = (Severity::Unknown, "No problem found");
+        verdict.severity = Severity::Unknown;
+        verdict.title = "No problem found";
     } else if verdict.skipped.iter().any(|check| !check.is_advice()) {
         verdict.summary += " Some checks could not run.";
     }
 }
 
-/// What works.
+/// Says what works: who leads the quorum, and how many brokers and partitions are online.
 fn overview(subject: &Subject<'_>) -> String {
     let facts = subject.facts;
-    if let Some(own) = &facts.node {
-        return node::overview(&own.status, subject.image(), subject.now);
+    if let Some(local_node) = &facts.node {
+        return node::overview(&local_node.status, subject.image(), subject.now);
     }
+
     let voters = count(facts.quorum.voters.len(), "voter");
     let leader = facts
         .quorum
@@ -193,7 +219,8 @@ fn overview(subject: &Subject<'_>) -> String {
     if facts.source.has_metadata() {
         return list(leader.into_iter().chain([node::online(subject.image())])) + ".";
     }
-    let known = match leader {
+
+    let text = match leader {
         _ if facts.source.obstacle.is_none() => {
             "Brokers and partitions are unknown: only a leader serves the metadata. To see the \
              last state in a node's log directory, run `kraftd status DIR`"
@@ -202,30 +229,35 @@ fn overview(subject: &Subject<'_>) -> String {
         Some(leader) => leader,
         None => "The quorum is unknown, too".to_owned(),
     };
-    match facts.brokers.is_empty() && !facts.answers.is_empty() {
-        true => known + ". With --bootstrap-server, kraftd shows what a running broker knows.",
-        false => known + ".",
+    if facts.brokers.is_empty() && !facts.answers.is_empty() {
+        text + ". With --bootstrap-server, kraftd shows what a running broker knows."
+    } else {
+        text + "."
     }
 }
 
-/// One line for each reason. For files, and without metadata, a finding says what is unknown.
+/// Says which facts are missing, with one line for each reason and place.
 fn gap_lines(subject: &Subject<'_>, gaps: &[Gap]) -> Vec<String> {
-    let (mut rest, mut lines) = (Vec::from_iter(gaps), Vec::new());
+    // For files, and without any metadata, a finding already says what is unknown.
     if matches!(
         subject.facts.source.kind,
         SourceKind::Files { .. } | SourceKind::Nothing
     ) {
-        return lines;
+        return Vec::new();
     }
-    while let Some(&Gap { reason, place, .. }) = rest.first() {
-        let alike = rest.extract_if(.., |other| {
+
+    let mut remaining = Vec::from_iter(gaps);
+    let mut lines = Vec::new();
+    while let Some(&Gap { reason, place, .. }) = remaining.first() {
+        let alike = remaining.extract_if(.., |other| {
             other.place == *place && other.reason.to_string() == reason.to_string()
         });
-        let what = match &Vec::from_iter(alike.map(|gap| gap.need.title()))[..] {
+        let missing = match &Vec::from_iter(alike.map(|gap| gap.need.title()))[..] {
             [first @ .., last] if !first.is_empty() => format!("{} and {last}", list(first)),
-            one => list(one),
+            single => list(single),
         };
-        let at = |noun, ids: &[i32]| {
+
+        let at_nodes = |noun, ids: &[i32]| {
             format!(
                 " at {noun}{} {}",
                 form(ids.len(), "", "s"),
@@ -234,12 +266,12 @@ fn gap_lines(subject: &Subject<'_>, gaps: &[Gap]) -> Vec<String> {
         };
         let place = match place {
             Place::Cluster => String::new(),
-            Place::Brokers(ids) => at("broker", ids),
-            Place::Controllers(ids) => at("controller", ids),
+            Place::Brokers(ids) => at_nodes("broker", ids),
+            Place::Controllers(ids) => at_nodes("controller", ids),
         };
         lines.push(match reason {
-            Reason::NotAsked => format!("{what}, which need `kraftd status --bootstrap-server`"),
-            _ => format!("{what}{place}: {reason}"),
+            Reason::NotAsked => format!("{missing}, which need `kraftd status --bootstrap-server`"),
+            _ => format!("{missing}{place}: {reason}"),
         });
     }
     lines

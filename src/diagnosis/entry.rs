@@ -1,15 +1,17 @@
-//! The problems of one node as one entry, for people. JSON and metrics keep the single findings.
+//! Groups the problems of one node into one entry, for human readers. JSON and metrics keep the
+//! single findings.
 
 use super::checks::table::Trait;
 use super::finding::{Effect, Finding, Severity};
 
 /// The problems of one node, or one problem that concerns no single node.
 pub struct Entry<'a> {
-    /// Present problems first, and otherwise in the order of the verdict. Never empty.
+    /// The findings, of which there is at least one. Present problems come first; otherwise they
+    /// have the order of the verdict.
     findings: Vec<&'a Finding>,
 }
 
-/// Each entry has the position of its first problem.
+/// Groups the problems into entries. Each entry takes the position of its first problem.
 pub(super) fn group<'a>(problems: impl Iterator<Item = &'a Finding>) -> Vec<Entry<'a>> {
     // A recurring problem that is absent now must not hide a present one, even if it is worse. It
     // still precedes a lack of evidence, because the sort is stable.
@@ -35,7 +37,7 @@ pub(super) fn group<'a>(problems: impl Iterator<Item = &'a Finding>) -> Vec<Entr
     entries
 }
 
-/// How much a finding says about the cause, the most first.
+/// How much a finding says about the cause of a problem. The most informative comes first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Precision {
     Specific,
@@ -57,13 +59,15 @@ fn precision(finding: &Finding) -> Precision {
 /// Decides which finding leads an entry. The fields count in this order, and the lowest rank wins.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct LeadRank {
-    /// The first line must describe the present.
+    /// A problem that is absent ranks last, because the first line must describe the present.
     is_absent: bool,
-    /// Clients talk to the broker of a combined node, and not to its voter.
+    /// A finding about a voter ranks after one about a broker, because clients talk to the broker
+    /// of a combined node.
     is_of_voter: bool,
-    /// A cause says more than its symptom.
+    /// A cause ranks before its symptom, because it says more.
     precision: Precision,
-    /// The affected partitions follow the first line, so it should name their cause.
+    /// A finding with effects ranks first, because the affected partitions follow the first line,
+    /// which should name their cause.
     lacks_effects: bool,
 }
 
@@ -79,7 +83,7 @@ impl LeadRank {
 }
 
 impl<'a> Entry<'a> {
-    /// That of its worst finding, present or not.
+    /// The severity of the entry's worst finding, whether that problem is present or not.
     pub fn severity(&self) -> Severity {
         let severities = self.findings.iter().map(|finding| finding.severity);
         severities.min().expect("an entry has a finding")
@@ -92,7 +96,7 @@ impl<'a> Entry<'a> {
         lead.expect("an entry has a finding")
     }
 
-    /// What all its findings do to partitions, the worst first.
+    /// What the entry's findings do to partitions, with the worst effect first.
     pub fn effects(&self) -> Vec<(&'a Finding, &'a Effect)> {
         let mut effects = Vec::new();
         for &finding in &self.findings {
@@ -102,7 +106,7 @@ impl<'a> Entry<'a> {
         effects
     }
 
-    /// The findings beside [`Self::lead`], the most specific first.
+    /// The findings other than [`Self::lead`], with the most specific first.
     pub fn others(&self) -> Vec<&'a Finding> {
         let lead = self.lead();
         let mut others = self.findings.clone();
@@ -124,12 +128,17 @@ impl<'a> Entry<'a> {
         }
     }
 
-    /// The warnings in the advice that the entry leaves out. They guard data or the quorum, so they
-    /// stay.
+    /// The warnings from the findings whose advice the entry leaves out. They guard data or the
+    /// quorum, so they are shown all the same.
     pub fn warnings(&self) -> Vec<&'static str> {
-        let mut warnings = Vec::from_iter(self.findings.iter().filter_map(|found| found.warning));
+        let mut warnings =
+            Vec::from_iter(self.findings.iter().filter_map(|finding| finding.warning));
         let advisers = self.advisers();
-        warnings.retain(|warning| advisers.iter().all(|found| found.warning != Some(warning)));
+        warnings.retain(|warning| {
+            advisers
+                .iter()
+                .all(|finding| finding.warning != Some(warning))
+        });
         warnings.dedup();
         warnings
     }

@@ -1,4 +1,4 @@
-//! One thing that is wrong, with its remedy.
+//! A finding: one problem or risk in a cluster, with its effects and its remedies.
 
 use std::sync::Arc;
 
@@ -10,20 +10,20 @@ use super::facts::listed::{Listed, PartitionName};
 use super::facts::since::Since;
 use super::remedies::{self, Bootstrap, Remedy};
 
-/// The worst first.
+/// How serious a finding or a verdict is. The worst comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
     Critical,
     Degraded,
-    /// The evidence for "healthy" is missing.
+    /// kraftd lacks the evidence to call the cluster healthy.
     Unknown,
-    /// Does not change the verdict.
+    /// The finding is only a recommendation, and does not change the verdict.
     Advice,
     Healthy,
 }
 
 impl Severity {
-    /// The name in JSON, in labels and in the style sheet.
+    /// The name of the severity in JSON, in metric labels and in the style sheet.
     pub const fn key(self) -> &'static str {
         ["critical", "degraded", "unknown", "advice", "healthy"][self as usize]
     }
@@ -32,6 +32,7 @@ impl Severity {
         ["Critical", "Degraded", "Unknown", "Advice", "Healthy"][self as usize]
     }
 
+    /// The severity of a partition that is in this condition.
     pub const fn of(condition: Condition) -> Self {
         match condition {
             Condition::Offline | Condition::UnderMinIsr => Self::Critical,
@@ -41,42 +42,49 @@ impl Severity {
     }
 }
 
-/// A cause. Its texts can contain names from the cluster, which are not escaped.
+/// One problem or risk that a check has found. Its texts can contain names from the cluster, which
+/// are not escaped.
 #[derive(Clone, Debug)]
 pub struct Finding {
     pub check: Check,
     pub severity: Severity,
     pub since: Option<Since>,
-    /// Set if the problem is absent at the moment, but counts because it keeps returning.
+    /// When the problem was last seen, if it is absent at the moment but counts because it keeps
+    /// returning.
     pub absent_since: Option<Timestamp>,
-    /// Starts with an ordinary word, and contains no age.
+    /// What is wrong. The text starts with an ordinary word, and contains no age, such as "5 min
+    /// ago".
     pub text: String,
-    /// Whether `text` ends with the time of `since`, if that is known.
+    /// Whether `text` ends with the time in `since`, provided that this time is known.
     pub ends_with_since: bool,
-    /// What it does to partitions, the worst first.
+    /// What the problem does to partitions, with the worst effect first.
     pub effects: Vec<Effect>,
-    /// What to do.
+    /// What the operator should do, in words.
     pub advice: String,
     /// The sentence of `advice` that guards data or the quorum. It is shown even if a more specific
     /// finding about the same node replaces the advice.
     pub warning: Option<&'static str>,
     pub remedies: Vec<Remedy>,
-    /// What it concerns. The topics are only the first ones, unless all were requested.
+    /// The ids of the brokers that the finding concerns.
     pub brokers: Vec<i32>,
+    /// The id of the controller that the finding concerns.
     pub controller: Option<i32>,
+    /// The topics that the finding concerns. These are only the first few, unless the user has
+    /// asked for all.
     pub topics: Vec<Arc<str>>,
-    /// Those of past elections, and those in sync that fail clients. `effects` has the others.
+    /// The affected partitions that have no [`Condition`] to show it: those of past elections, and
+    /// those that are in sync but fail clients. `effects` has the others.
     pub partitions: Vec<PartitionName>,
 }
 
-/// The partitions for which `condition` is the worst result of a cause.
+/// The partitions that a problem puts into one condition, which is the worst one for each of them.
 #[derive(Clone, Debug)]
 pub struct Effect {
     pub condition: Condition,
     pub partitions: Listed,
-    /// Has examples of the partitions, and names the applications that fail.
+    /// The effect in words, with examples of the partitions and the applications that fail.
     pub text: String,
-    /// `text` without the examples and the last period, such as `2 partitions are offline`.
+    /// `text` without the examples and the final period, such as `2 partitions are offline`.
     pub count_text: String,
 }
 
@@ -120,11 +128,13 @@ impl Finding {
         }
     }
 
+    /// A finding of a check that only gives advice.
     pub(super) fn advice(check: Check, text: String, advice: &str) -> Self {
         Self::new(check, Severity::Advice, text, advice)
     }
 
-    /// Advice, or else a problem that causes no outage of the cluster.
+    /// A finding that means no outage: it is advice if the check only gives advice, else
+    /// "degraded".
     pub(super) fn of(check: Check, text: String, advice: &str) -> Self {
         let severity = if check.is_advice() {
             Severity::Advice
@@ -134,18 +144,19 @@ impl Finding {
         Self::new(check, severity, text, advice)
     }
 
-    /// Those of its remedies.
-    pub fn commands(&self, at: Bootstrap<'_>) -> impl Iterator<Item = String> {
-        remedies::commands(&self.remedies, at)
+    /// The shell commands of the finding's remedies.
+    pub fn commands(&self, bootstrap: Bootstrap<'_>) -> impl Iterator<Item = String> {
+        remedies::commands(&self.remedies, bootstrap)
     }
 
-    /// The start of the problem, if the text ends with it. A view can add the age there.
+    /// The time at which the problem began, if the text ends with it. A view can append the age.
     pub fn closing_time(&self) -> Option<Timestamp> {
         let since = self.since?;
         self.ends_with_since.then_some(since.time)
     }
 
-    /// The id of the only broker or controller that it concerns. Both share one range of ids.
+    /// The id of the finding's node, if it concerns exactly one broker, or no broker but a
+    /// controller. Brokers and controllers share one range of ids.
     pub fn node(&self) -> Option<i32> {
         match self.brokers[..] {
             [id] => Some(id),
@@ -154,7 +165,7 @@ impl Finding {
         }
     }
 
-    /// Whether it counts for the verdict.
+    /// Whether the finding affects the verdict, which mere advice does not.
     pub fn is_problem(&self) -> bool {
         self.severity < Severity::Advice
     }

@@ -1,4 +1,4 @@
-//! Whether the node is live and ready, and which voters are missing.
+//! The liveness and readiness of one node, and which voters it finds out of sync or unreachable.
 
 use kraftd_core::node::{Connection, Reachability, Replica, SourceState, Status};
 use kraftd_core::types::format::{age_ms, clock, count, duration};
@@ -7,21 +7,24 @@ use kraftd_core::types::{self, Offset, Timestamp};
 
 use super::facts::quorum::{Contact, Member};
 
-/// A core thread that is blocked for this long makes the node not ready, and then not live.
-const BLOCKED_MS: u64 = 5_000;
-const DEAD_MS: u64 = 60_000;
-/// A shorter election does not change readiness: the default fetch timeout.
-const ELECTION_MS: u64 = 2_000;
-/// Records that wait this long without any commit mean that the quorum is stalled.
+/// The node is not ready if its core thread has been blocked for this long.
+const BLOCKED_NOT_READY_MS: u64 = 5_000;
+/// The node is not live, and so should be restarted, if its core thread is blocked for this long.
+const BLOCKED_NOT_LIVE_MS: u64 = 60_000;
+/// An election that ends within this time does not affect readiness. This is the default fetch
+/// timeout.
+const ELECTION_GRACE_MS: u64 = 2_000;
+/// The quorum counts as stalled if its leader has committed nothing for this long.
 const STALLED_MS: u64 = 5_000;
-/// This node lags if its metadata is that old while that many records wait.
+/// The node lags if its metadata is older than this, while more than [`LAG_RECORDS`] records wait.
 const LAG_MS: u64 = 10_000;
+/// Up to this many records may wait to be applied without the node counting as lagging.
 const LAG_RECORDS: i64 = 10;
 
-/// The advice for an overdue write.
+/// The advice for a node whose write to disk is overdue.
 pub const CHECK_DISK: &str = "Stop no other voter now. Check that disk.";
 
-/// The sentence for an overdue write.
+/// The sentence for a node whose disk has not completed a write for `ms` milliseconds.
 pub fn slow_disk(node: impl std::fmt::Display, ms: u64) -> String {
     format!(
         "The disk of {node} has completed no write for {}.",
@@ -29,22 +32,24 @@ pub fn slow_disk(node: impl std::fmt::Display, ms: u64) -> String {
     )
 }
 
-/// The last record in the metadata of a node.
+/// The last record that a node has applied to its metadata image.
 #[derive(Clone, Copy, Debug)]
 pub struct Applied {
     pub offset: Offset,
     pub time: Timestamp,
 }
 
-/// Why a replica is not in sync.
+/// Why a replica of the metadata log is not in sync, and since when.
 #[derive(Debug)]
 pub struct Fault {
     pub state: Contact,
     pub since: Timestamp,
+    /// The last error of this node's connection to the replica, if there is one.
     pub error: Option<String>,
 }
 
 impl Fault {
+    /// The fault of a connection that keeps failing, or `None` if it works.
     fn of_connection(connection: &Connection) -> Option<Self> {
         Some(Self {
             state: Contact::Unreachable,
@@ -67,26 +72,27 @@ impl Fault {
     }
 }
 
-/// The leader's row, if this node knows the progress of the other replicas.
+/// The leader's own entry among the replicas, if this node has the leader's report of their
+/// progress.
 pub fn leader_progress(status: &Status) -> Option<&Replica> {
     let mut replicas = status.voters.iter().chain(&status.observers);
-    replicas.find(|it| Some(it.id) == status.leader && it.log_end.is_some())
+    replicas.find(|replica| Some(replica.id) == status.leader && replica.log_end.is_some())
 }
 
-/// What the leader has reported of a replica.
+/// A replica's lag and fetch times, as the leader has reported them.
 pub fn member(status: &Status, replica: &Replica) -> Member {
-    let end = leader_progress(status).and_then(|it| it.log_end);
-    Member::new(replica, end, report_time(status))
+    let leader_end = leader_progress(status).and_then(|leader| leader.log_end);
+    Member::new(replica, leader_end, report_time(status))
 }
 
-/// The time of the leader's report by the leader's clock, which also set the times in it.
+/// When the leader made its report. This is by the leader's clock, like the other times in it.
 pub fn report_time(status: &Status) -> Timestamp {
     leader_progress(status)
-        .and_then(|it| it.last_fetch)
+        .and_then(|leader| leader.last_fetch)
         .unwrap_or(status.at)
 }
 
-/// How long ago a replica had the leader's whole log.
+/// How long ago a replica last had all of the leader's log. `None` if that is unknown.
 pub fn lag_ms(status: &Status, replica: &Replica) -> Option<u64> {
     let member = member(status, replica);
     match member.lag? {
@@ -95,9 +101,11 @@ pub fn lag_ms(status: &Status, replica: &Replica) -> Option<u64> {
     }
 }
 
-/// `None` for a replica that is in sync, or of which this node knows nothing.
+/// Why a replica is not in sync. `None` if it is in sync, or if this node knows nothing about it.
 pub fn fault(status: &Status, replica: &Replica) -> Option<Fault> {
     let unreachable = replica.connection.as_ref().and_then(Fault::of_connection);
+
+    // Without a leader, nobody reports progress. Only this node's own connections show something.
     if status.leader.is_none() {
         return unreachable;
     }
@@ -108,25 +116,29 @@ pub fn fault(status: &Status, replica: &Replica) -> Option<Fault> {
             error: None,
         });
     }
-    let late = |state, time: Option<Timestamp>| {
-        let known = time.map(|time| (time, report_time(status)));
-        let (since, now) = known.unwrap_or((status.leader_since, status.at));
+
+    // A replica that has never fetched from this leader is late since the leader's election.
+    let fault_if_late = |state, last_time: Option<Timestamp>| {
+        let (since, now) = match last_time {
+            Some(time) => (time, report_time(status)),
+            None => (status.leader_since, status.at),
+        };
         (age_ms(since, now) > OUT_OF_SYNC_MS).then_some(Fault {
             state,
             since,
             error: None,
         })
     };
-    match late(Contact::NotFetching, replica.last_fetch) {
-        Some(silent) => Some(Fault {
-            error: unreachable.and_then(|it| it.error),
-            ..silent
+    match fault_if_late(Contact::NotFetching, replica.last_fetch) {
+        Some(not_fetching) => Some(Fault {
+            error: unreachable.and_then(|fault| fault.error),
+            ..not_fetching
         }),
-        None => late(Contact::Lagging, replica.last_caught_up),
+        None => fault_if_late(Contact::Lagging, replica.last_caught_up),
     }
 }
 
-/// The voters with a fault, each with a sentence.
+/// The voters that are unreachable or out of sync, each with a sentence that says so.
 pub fn missing_voters(status: &Status) -> impl Iterator<Item = (&Replica, String)> {
     status.voters.iter().filter_map(|voter| {
         let address = voter.address.as_deref().unwrap_or("no address");
@@ -138,11 +150,12 @@ pub fn missing_voters(status: &Status) -> impl Iterator<Item = (&Replica, String
     })
 }
 
-/// While there is no leader, a sentence for each other bootstrap server that does not respond.
+/// While there is no leader: a sentence for each bootstrap server that does not respond, unless it
+/// is one of the [`missing_voters`].
 pub fn missing_servers(status: &Status) -> impl Iterator<Item = String> {
     let servers = status.bootstrap_servers.iter().filter(|(address, _)| {
         let mut voters = missing_voters(status);
-        status.leader.is_none() && !voters.any(|(it, _)| it.address.as_ref() == Some(address))
+        status.leader.is_none() && !voters.any(|(voter, _)| voter.address.as_ref() == Some(address))
     });
     servers.filter_map(|(address, connection)| {
         let fault = Fault::of_connection(connection)?;
@@ -150,7 +163,7 @@ pub fn missing_servers(status: &Status) -> impl Iterator<Item = String> {
     })
 }
 
-/// What an election needs, as a sentence.
+/// A sentence that says how many voters an election needs.
 pub fn majority(status: &Status) -> String {
     match status.voters.len() {
         0 => "This node knows no voters yet.".to_owned(),
@@ -167,21 +180,24 @@ fn lacks_records(status: &Status) -> bool {
     status.high_watermark > Some(status.log_end)
 }
 
-/// For how long this node has seen no progress, if that is too long. An election lasts until its
-/// winner commits.
+/// For how long this node has seen no commit, or `None` if that is within the limit.
 fn without_progress_ms(status: &Status) -> Option<u64> {
-    let Some((epoch, at)) = status.last_progress else {
+    let Some((progress_epoch, progress_time)) = status.last_progress else {
         return Some(status.uptime_ms);
     };
-    let limit_ms = match epoch == status.epoch {
-        true => STALLED_MS,
-        false => ELECTION_MS,
+
+    // An election counts as lasting until its winner commits.
+    let limit_ms = if progress_epoch == status.epoch {
+        STALLED_MS
+    } else {
+        ELECTION_GRACE_MS
     };
-    Some(age_ms(at, status.at)).filter(|ms| *ms > limit_ms)
+    let idle_ms = age_ms(progress_time, status.at);
+    (idle_ms > limit_ms).then_some(idle_ms)
 }
 
-/// Why the files that an observer follows may be behind the cluster. A leader writes a record every
-/// 500 ms.
+/// Why the log directory that an observer follows may be behind the cluster. A leader writes a
+/// record every 500 ms, so a current log keeps growing.
 fn why_stale(source: &SourceState, now: Timestamp) -> Option<String> {
     let why = match (&source.error, source.idle_ms) {
         (Some(error), _) => format!(
@@ -191,10 +207,10 @@ fn why_stale(source: &SourceState, now: Timestamp) -> Option<String> {
         (None, None) => {
             "The followed metadata log has not grown since this observer read it".to_owned()
         }
-        (None, Some(ms)) if ms > STALLED_MS => {
+        (None, Some(idle_ms)) if idle_ms > STALLED_MS => {
             format!(
                 "The followed metadata log has not grown for {}",
-                duration(ms)
+                duration(idle_ms)
             )
         }
         // A record from the future could hide any lag.
@@ -203,6 +219,7 @@ fn why_stale(source: &SourceState, now: Timestamp) -> Option<String> {
         }
         (None, _) => return None,
     };
+
     Some(format!(
         "{why}; its newest record is from {}.",
         clock(source.newest, now)
@@ -211,11 +228,14 @@ fn why_stale(source: &SourceState, now: Timestamp) -> Option<String> {
 
 /// Why the quorum cannot commit, as far as this node can tell.
 pub fn why_stalled(status: &Status) -> Option<String> {
+    // An observer that follows a log directory knows nothing about the voters.
     if status.source.is_some() {
         return None;
     }
-    let is_silent =
-        |voter: &&Replica| fault(status, voter).is_some_and(|it| it.state == Contact::NotFetching);
+
+    let is_silent = |voter: &&Replica| {
+        fault(status, voter).is_some_and(|fault| fault.state == Contact::NotFetching)
+    };
     let voters = status.voters.len();
     let fetching = voters - status.voters.iter().filter(is_silent).count();
     if voters > 0 && fetching < types::majority(voters) {
@@ -225,9 +245,17 @@ pub fn why_stalled(status: &Status) -> Option<String> {
             count(voters, "voter")
         ));
     }
-    let ms =
-        without_progress_ms(status).filter(|ms| *ms > ELECTION_MS && status.brokers.is_none())?;
-    (!lacks_records(status)).then(|| format!("No leader has committed for {}.", duration(ms)))
+
+    // An observer with broker access only does not follow the log. And a node that lacks committed
+    // records is behind itself, which is not the quorum's fault.
+    let idle_ms = without_progress_ms(status)?;
+    if idle_ms <= ELECTION_GRACE_MS || status.brokers.is_some() || lacks_records(status) {
+        return None;
+    }
+    Some(format!(
+        "No leader has committed for {}.",
+        duration(idle_ms)
+    ))
 }
 
 /// Why other voters could not elect this voter, or get its vote.
@@ -244,43 +272,54 @@ fn why_unreachable(status: &Status) -> Option<String> {
     }
 }
 
-fn blocked(status: &Status, now: Timestamp, limit_ms: u64) -> Option<String> {
-    let ms = age_ms(status.at, now);
-    (ms > limit_ms).then(|| format!("The core thread has been blocked for {}.", duration(ms)))
+fn why_blocked(status: &Status, now: Timestamp, limit_ms: u64) -> Option<String> {
+    let blocked_ms = age_ms(status.at, now);
+    (blocked_ms > limit_ms).then(|| {
+        format!(
+            "The core thread has been blocked for {}.",
+            duration(blocked_ms)
+        )
+    })
 }
 
-/// Why the process should be restarted.
+/// Why the process should be restarted, or `None` if it is live.
 pub fn why_not_live(status: &Status, now: Timestamp) -> Option<String> {
-    blocked(status, now, DEAD_MS)
+    why_blocked(status, now, BLOCKED_NOT_LIVE_MS)
 }
 
-/// Why the node does not take part in a working quorum. `applied` is the end of its metadata.
+/// Why the node does not take part in a working quorum, or `None` if it is ready. `applied` is the
+/// last record in its metadata image.
 pub fn why_not_ready(status: &Status, applied: Applied, now: Timestamp) -> Option<String> {
     if status.is_stopping {
         return Some("This node is stopping.".to_owned());
     }
-    if let Some(reason) = blocked(status, now, BLOCKED_MS) {
+    if let Some(reason) = why_blocked(status, now, BLOCKED_NOT_READY_MS) {
         return Some(reason);
     }
+
+    // An observer that reads from the brokers or from a log directory only needs current data.
     if let Some(brokers) = &status.brokers {
         return brokers.why_old.clone().or_else(|| why_stalled(status));
     }
     if let Some(source) = &status.source {
         return why_stale(source, now);
     }
-    if let Some(ms) = status.disk_overdue_ms {
-        return Some(slow_disk("this node", ms));
+
+    if let Some(overdue_ms) = status.disk_overdue_ms {
+        return Some(slow_disk("this node", overdue_ms));
     }
-    if let Some(split) = status.conflict {
-        return Some(format!("{split}. `kraftd quorum` shows what to do."));
+    if let Some(conflict) = status.conflict {
+        return Some(format!("{conflict}. `kraftd quorum` shows what to do."));
     }
-    // A rolling restart must wait for it: the quorum has one voter less.
+
+    // A rolling restart must wait for a recovering voter, because the quorum has one voter fewer
+    // until then.
     let recovering = status
         .loss
         .map(|loss| format!("This node is recovering: {loss}."));
     let leaderless_ms = age_ms(status.leader_since, now);
     let has_progress = status.is_current && without_progress_ms(status).is_none();
-    if status.leader.is_none() && (leaderless_ms > ELECTION_MS || !has_progress) {
+    if status.leader.is_none() && (leaderless_ms > ELECTION_GRACE_MS || !has_progress) {
         let mut sentences = vec![format!("No leader for {}.", duration(leaderless_ms))];
         sentences.extend(missing_voters(status).map(|(_, sentence)| sentence));
         sentences.extend(missing_servers(status));
@@ -288,6 +327,7 @@ pub fn why_not_ready(status: &Status, applied: Applied, now: Timestamp) -> Optio
         sentences.extend(recovering);
         return Some(sentences.join(" "));
     }
+
     if let Some(download) = status.download {
         let sentences = recovering
             .into_iter()
@@ -300,11 +340,13 @@ pub fn why_not_ready(status: &Status, applied: Applied, now: Timestamp) -> Optio
     if let Some(reason) = why_stalled(status) {
         return Some(reason);
     }
-    let end = status
+
+    // The node must also have applied what it knows of the log.
+    let known_end = status
         .high_watermark
         .unwrap_or_default()
         .max(status.log_end);
-    let waiting = end.0.saturating_sub(applied.offset.0 + 1).max(0);
+    let waiting = known_end.0.saturating_sub(applied.offset.0 + 1).max(0);
     let lags = waiting > LAG_RECORDS && status.metadata_age_ms > LAG_MS;
     if lags || !has_progress {
         let waiting = count(waiting, "known record");

@@ -1,4 +1,4 @@
-//! The document of `/api/v1/status` and of `kraftd status --json`.
+//! The JSON document of `/api/v1/status` and of `kraftd status --json`.
 
 use std::collections::BTreeSet;
 
@@ -15,8 +15,8 @@ use super::remedies::{Bootstrap, Connection, Shared};
 use super::verdict::Verdict;
 use crate::json_stream::Json;
 
-/// `source` has the keys that describe the source and its recent changes, as far as the caller
-/// knows them.
+/// Builds the status document. `source` is an object with the keys that describe the source of the
+/// metadata and its recent changes, as far as the caller knows them.
 pub fn document<'a>(
     verdict: &'a Verdict,
     counts: Option<&'a Counts>,
@@ -24,27 +24,24 @@ pub fn document<'a>(
     source: &Value,
 ) -> Json<'a> {
     let image = counts.map(Counts::image);
-    let at = Bootstrap::In(image, connection);
-    let reasons = verdict.problems().flat_map(|problem| {
-        let reason = |severity: Severity, text: &str, command: Option<String>| {
-            json!({"severity": severity.key(), "text": text, "command": command})
-        };
-        let effects = problem.effects.iter();
-        let effects = effects.map(move |it| reason(Severity::of(it.condition), &it.text, None));
-        let command = problem.commands(at).next();
-        std::iter::once(reason(problem.severity, &problem.text, command)).chain(effects)
-    });
+    let bootstrap = Bootstrap::In(image, connection);
+
     let brokers = image.map(|image| {
-        let fenced = image.brokers().values().filter(|it| it.fenced).count();
+        let fenced = image
+            .brokers()
+            .values()
+            .filter(|broker| broker.fenced)
+            .count();
         json!({"total": image.brokers().len(), "fenced": fenced})
     });
     let partitions = counts.map(|counts| {
-        let mut all = json!({"total": counts.image().partition_count()});
+        let mut totals = json!({"total": counts.image().partition_count()});
         for condition in Condition::ALL {
-            all[condition.key()] = counts.of(condition).into();
+            totals[condition.key()] = counts.of(condition).into();
         }
-        all
+        totals
     });
+
     let affected = verdict
         .affected
         .as_ref()
@@ -55,9 +52,11 @@ pub fn document<'a>(
     let explanations = verdict
         .explanations
         .iter()
-        .map(move |it| explanation(it, at));
-    let mut lists = verdict.affected.iter().flatten();
-    let short = json!({
+        .map(move |explanation| explanation_json(explanation, bootstrap));
+
+    // The values that can be long are streamed. A null stands in for each of them here.
+    let mut affected_lists = verdict.affected.iter().flatten();
+    let short_values = json!({
         "clusterId": source["clusterId"],
         "nodeId": source["nodeId"],
         "version": env!("CARGO_PKG_VERSION"),
@@ -67,79 +66,116 @@ pub fn document<'a>(
         "complete": source["complete"] == true,
         "verdict": verdict.severity.key(),
         "summary": verdict.summary,
-        "reasons": Value::from_iter(reasons),
+        "reasons": reasons_json(verdict, bootstrap),
         "provenance": source["provenance"],
         "brokers": brokers,
-        "topics": image.map(|it| json!({"total": it.topic_count()})),
+        "topics": image.map(|image| json!({"total": image.topic_count()})),
         "partitions": partitions,
-        "assumedMinIsr": counts.and_then(|it| it.default_min_isr.assumed()),
+        "assumedMinIsr": counts.and_then(|counts| counts.default_min_isr.assumed()),
         "findings": null,
         "affected": null,
-        "truncated": lists.any(Listed::is_cut),
+        "truncated": affected_lists.any(Listed::is_cut),
         "explanations": null,
-        "sharedRemedies": shared(verdict, at),
+        "sharedRemedies": shared_remedies_json(verdict, bootstrap),
         "recentChanges": source["recentChanges"],
-        "accepted": Value::from_iter(verdict.accepted.iter().map(accepted)),
+        "accepted": Value::from_iter(verdict.accepted.iter().map(accepted_json)),
         "mode": verdict.mode.as_ref().map(ToString::to_string),
         "checked": verdict.coverage.checked,
         "notCovered": verdict.not_covered_line(),
         "unchecked": verdict.gaps,
         "uncheckedChecks": Value::from_iter(verdict.unchecked.iter().map(|check| check.name())),
     });
-    let findings = Json::array(verdict.findings.iter().map(move |it| finding(it, at)));
+    let findings = Json::array(
+        verdict
+            .findings
+            .iter()
+            .map(move |finding| finding_json(finding, bootstrap)),
+    );
     let explanations = ("explanations", Json::array(explanations));
     Json::with(
-        short,
+        short_values,
         [("findings", findings), ("affected", affected), explanations],
     )
 }
 
-fn accepted(finding: &Finding) -> Value {
+/// One flat list of each problem, followed by its effects.
+fn reasons_json(verdict: &Verdict, bootstrap: Bootstrap<'_>) -> Value {
+    let mut reasons = Vec::new();
+    for problem in verdict.problems() {
+        let first_command = problem.commands(bootstrap).next();
+        reasons.push(reason_json(
+            problem.severity,
+            &problem.text,
+            first_command.as_deref(),
+        ));
+        for effect in &problem.effects {
+            reasons.push(reason_json(
+                Severity::of(effect.condition),
+                &effect.text,
+                None,
+            ));
+        }
+    }
+    Value::Array(reasons)
+}
+
+fn reason_json(severity: Severity, text: &str, command: Option<&str>) -> Value {
+    json!({"severity": severity.key(), "text": text, "command": command})
+}
+
+fn accepted_json(finding: &Finding) -> Value {
     json!({"check": finding.check.name(), "severity": finding.severity.key(), "text": finding.text})
 }
 
-fn shared(verdict: &Verdict, at: Bootstrap<'_>) -> Value {
+fn shared_remedies_json(verdict: &Verdict, bootstrap: Bootstrap<'_>) -> Value {
     let entry = |shared: &Shared<'_>| {
+        let partitions = shared.partitions.iter().map(|(name, _)| name.to_string());
         json!({
             "text": shared.sentence(),
-            "command": shared.command(at),
+            "command": shared.command(bootstrap),
             "action": shared.first.action.name(),
             "mayLose": shared.first.may_lose.key(),
-            "partitions": Value::from_iter(shared.partitions.iter().map(|it| it.0.to_string())),
+            "partitions": Value::from_iter(partitions),
         })
     };
     verdict.shared_remedies().iter().map(entry).collect()
 }
 
-fn time(since: Option<Since>) -> Option<String> {
-    since.map(|it| iso_time(it.time))
+fn iso_start_time(since: Option<Since>) -> Option<String> {
+    since.map(|since| iso_time(since.time))
 }
 
-fn finding<'a>(finding: &'a Finding, at: Bootstrap<'a>) -> Json<'a> {
-    let effects = finding.effects.iter().map(
-        |it| json!({"state": it.condition.key(), "count": it.partitions.count, "text": it.text}),
-    );
-    let short = json!({
+fn finding_json<'a>(finding: &'a Finding, bootstrap: Bootstrap<'a>) -> Json<'a> {
+    let effects = finding.effects.iter().map(|effect| {
+        json!({
+            "state": effect.condition.key(),
+            "count": effect.partitions.count,
+            "text": effect.text,
+        })
+    });
+    let actions = finding.remedies.iter().map(|remedy| remedy.action.name());
+
+    let short_values = json!({
         "check": finding.check.name(),
         "severity": finding.severity.key(),
-        "since": time(finding.since),
-        "sinceExact": finding.since.map(|it| it.is_exact),
+        "since": iso_start_time(finding.since),
+        "sinceExact": finding.since.map(|since| since.is_exact),
         "absentSince": finding.absent_since.map(iso_time),
         "text": finding.text,
         "effects": Value::from_iter(effects),
         "advice": finding.advice,
         "commands": null,
-        "actions": BTreeSet::from_iter(finding.remedies.iter().map(|it| it.action.name())),
+        "actions": BTreeSet::from_iter(actions),
         "brokers": finding.brokers,
         "controller": finding.controller,
         "topics": null,
         "partitions": null,
     });
-    let topics = Json::array(finding.topics.iter().map(|it| Json::Text(it)));
+    let topics = Json::array(finding.topics.iter().map(|topic| Json::Text(topic)));
     Json::with(
-        short,
+        short_values,
         [
-            ("commands", Json::array(finding.commands(at))),
+            ("commands", Json::array(finding.commands(bootstrap))),
             ("topics", topics),
             (
                 "partitions",
@@ -149,25 +185,25 @@ fn finding<'a>(finding: &'a Finding, at: Bootstrap<'a>) -> Json<'a> {
     )
 }
 
-fn explanation(explained: &Explanation, at: Bootstrap<'_>) -> Value {
-    let replicas = explained.replicas.iter();
+fn explanation_json(explanation: &Explanation, bootstrap: Bootstrap<'_>) -> Value {
+    let replicas = explanation.replicas.iter();
     let replicas = replicas.map(|(id, text)| json!({"broker": id, "text": text}));
-    let remedies = explained.remedies.iter();
-    let remedies = remedies.map(|it| {
+    let remedies = explanation.remedies.iter();
+    let remedies = remedies.map(|remedy| {
         json!({
-            "text": it.sentence(),
-            "command": it.command(at),
-            "action": it.action.name(),
-            "mayLose": it.may_lose.key(),
+            "text": remedy.sentence(),
+            "command": remedy.command(bootstrap),
+            "action": remedy.action.name(),
+            "mayLose": remedy.may_lose.key(),
         })
     });
     json!({
-        "partition": explained.partition.to_string(),
-        "state": explained.condition.key(),
-        "since": time(explained.since),
-        "sinceExact": explained.since.map(|it| it.is_exact),
-        "after": explained.after,
-        "text": explained.text,
+        "partition": explanation.partition.to_string(),
+        "state": explanation.condition.key(),
+        "since": iso_start_time(explanation.since),
+        "sinceExact": explanation.since.map(|since| since.is_exact),
+        "after": explanation.after,
+        "text": explanation.text,
         "replicas": Value::from_iter(replicas),
         "remedies": Value::from_iter(remedies),
     })

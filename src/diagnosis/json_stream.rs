@@ -1,11 +1,14 @@
-//! JSON documents of any size: their long parts are produced while they are written.
+//! Writes JSON documents of any size, by producing their long parts only while they are written.
 
 use std::io::{self, Write};
 
 use serde_json::Value;
 
+/// A JSON value whose arrays and objects can be lazy iterators.
 pub enum Json<'a> {
+    /// A value that is already in memory.
     Whole(Value),
+    /// A string that is borrowed instead of copied.
     Text(&'a str),
     Array(Box<dyn Iterator<Item = Self> + 'a>),
     Object(Box<dyn Iterator<Item = (String, Self)> + 'a>),
@@ -19,24 +22,30 @@ impl<T: Into<Value>> From<T> for Json<'_> {
 
 impl<'a> Json<'a> {
     pub fn array(items: impl IntoIterator<Item: Into<Self>, IntoIter: 'a>) -> Self {
-        Self::Array(Box::new(items.into_iter().map(|it| it.into())))
+        Self::Array(Box::new(items.into_iter().map(|item| item.into())))
     }
 
     pub fn object(
         pairs: impl IntoIterator<Item = (impl Into<String>, Self), IntoIter: 'a>,
     ) -> Self {
-        let pairs = pairs.into_iter().map(|(key, it)| (key.into(), it));
+        let pairs = pairs.into_iter().map(|(key, value)| (key.into(), value));
         Self::Object(Box::new(pairs))
     }
 
-    /// The object `short`, in which `long` replaces the values of some keys.
-    pub fn with<const N: usize>(short: Value, long: [(&'a str, Self); N]) -> Self {
-        let (mut long, Value::Object(short)) = (long.map(Some), short) else {
+    /// The JSON object `object`, in which the `streamed` values replace those of the same keys.
+    pub fn with<const N: usize>(object: Value, streamed: [(&'a str, Self); N]) -> Self {
+        let Value::Object(object) = object else {
             unreachable!("the caller passes an object");
         };
-        Self::object(short.into_iter().map(move |(key, value)| {
-            let found = long.iter_mut().find_map(|it| it.take_if(|it| it.0 == key));
-            (key, found.map_or(Self::Whole(value), |it| it.1))
+
+        let mut streamed = streamed.map(Some);
+        Self::object(object.into_iter().map(move |(key, value)| {
+            for slot in &mut streamed {
+                if let Some((_, replacement)) = slot.take_if(|(name, _)| *name == key) {
+                    return (key, replacement);
+                }
+            }
+            (key, Self::Whole(value))
         }))
     }
 }
@@ -46,12 +55,16 @@ impl Json<'_> {
         let (parts, brackets): (Box<dyn Iterator<Item = _>>, _) = match self {
             Self::Whole(value) => return Ok(serde_json::to_writer(out, &value)?),
             Self::Text(text) => return Ok(serde_json::to_writer(out, text)?),
-            Self::Array(items) => (Box::new(items.map(|it| (None, it))), b"[]"),
-            Self::Object(pairs) => (Box::new(pairs.map(|(key, it)| (Some(key), it))), b"{}"),
+            Self::Array(items) => (Box::new(items.map(|item| (None, item))), b"[]"),
+            Self::Object(pairs) => (
+                Box::new(pairs.map(|(key, value)| (Some(key), value))),
+                b"{}",
+            ),
         };
+
         out.write_all(&brackets[..1])?;
-        for (at, (key, part)) in parts.enumerate() {
-            out.write_all(if at > 0 { b"," } else { b"" })?;
+        for (index, (key, part)) in parts.enumerate() {
+            out.write_all(if index > 0 { b"," } else { b"" })?;
             if let Some(key) = key {
                 serde_json::to_writer(&mut *out, &key)?;
                 out.write_all(b":")?;
@@ -61,6 +74,8 @@ impl Json<'_> {
         out.write_all(&brackets[1..])
     }
 
+    /// Writes the value and a newline.
+    ///
     /// # Errors
     /// If writing to `out` fails.
     pub fn write_line(self, out: &mut dyn Write) -> io::Result<()> {
@@ -68,6 +83,7 @@ impl Json<'_> {
         out.write_all(b"\n")
     }
 
+    /// The value and a newline, as bytes in memory.
     pub fn line(self) -> Vec<u8> {
         let mut bytes = Vec::new();
         self.write_line(&mut bytes).expect("memory takes all");

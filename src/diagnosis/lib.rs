@@ -15,7 +15,164 @@
 //! | [`stop`], [`plan`], [`elect`] | the answers of `can-stop`, `plan` and `elect` |
 //! | [`access`], [`protections`] | the answers of the commands with these names |
 //!
-//! Start with `diagnosis.rs` and `checks/table.rs`.
+//! Start with `diagnosis.rs` and `checks/table.rs`. To add a check, give it a row in that table;
+//! `checks/run.rs` lists the function of each group of checks.
+//!
+//! # Where each question is decided
+//!
+//! Paths are relative to this folder.
+//!
+//! **The verdict**
+//!
+//! | question | file | function |
+//! |---|---|---|
+//! | how do facts become a verdict? | `diagnosis.rs` | `diagnose` |
+//! | which checks run, and in which order? | `checks/run.rs` | `run_rules` |
+//! | which facts does a check need? | `checks/table.rs` | `needs` |
+//! | which finding comes first? | `diagnosis.rs` | `display_order` |
+//! | what are the severity and the summary? | `diagnosis.rs` | `summarize` |
+//! | which findings form one entry? | `entry.rs` | `group` |
+//! | has the user accepted a finding? | `acceptance.rs` | `covers` |
+//! | does a problem count as recurring? | `recurrence.rs` | `note` |
+//! | what was not checked, and why? | `blind_spots.rs` | `line` |
+//! | what is in the JSON? | `json.rs` | `document` |
+//! | is a node live? | `health.rs` | `why_not_live` |
+//! | is a node ready? | `health.rs` | `why_not_ready` |
+//!
+//! **The checks**
+//!
+//! | subject | file | function |
+//! |---|---|---|
+//! | the quorum as a whole | `checks/quorum/mod.rs` | `findings` |
+//! | why the quorum has no leader | `checks/quorum/leader.rs` | `missing_leader` |
+//! | a voter is down, lags or recovers | `checks/quorum/voters.rs` | `of_member` |
+//! | conflicting metadata logs | `checks/histories.rs` | `finding` |
+//! | what a node knows about itself | `checks/node.rs` | `findings` |
+//! | clients or nodes that a controller refuses | `checks/refusals.rs` | `findings` |
+//! | old, incomplete or unreadable metadata | `checks/source.rs` | `findings` |
+//! | configs that must agree on all nodes | `checks/agreement.rs` | `findings` |
+//! | offline or under-replicated partitions | `checks/trouble.rs` | `findings` |
+//! | a fenced or unregistered broker | `checks/broker_down.rs` | `finding` |
+//! | a fenced broker that still runs | `checks/cut_off.rs` | `finding` |
+//! | a hung, unreachable or lagging broker | `checks/sick.rs` | `findings` |
+//! | two processes with one broker id | `checks/second_process.rs` | `add_findings` |
+//! | topic configs and replica placement | `checks/topics.rs` | `findings` |
+//! | reassignments and throttles | `checks/moves.rs` | `findings` |
+//! | racks, balance and flapping brokers | `checks/cluster.rs` | `findings` |
+//! | recent unclean elections | `checks/elections.rs` | `unclean` |
+//! | log comparisons before an election | `checks/comparisons.rs` | `findings` |
+//! | kraftd's safeguards, such as demotion | `checks/rules.rs` | `findings` |
+//! | broker configs without effect | `checks/settings.rs` | `findings` |
+//! | effective configs that differ from the log | `checks/in_force.rs` | `findings` |
+//! | configs that conflict between nodes | `checks/conflicts.rs` | `findings` |
+//! | broker configs that break clients | `checks/limits.rs` | `findings` |
+//! | an incomplete `controller.quorum.voters` | `checks/voter_lists.rs` | `finding` |
+//! | nodes that the first ACL would lock out | `checks/first_acl.rs` | `finding` |
+//! | feature levels and upgrades | `checks/upgrades.rs` | `findings` |
+//! | listeners that clients cannot reach | `checks/listeners.rs` | `add_findings` |
+//! | disks that are full, or will be | `checks/outages/disks.rs` | `findings` |
+//! | a slow broker that stays in sync | `checks/outages/slow.rs` | `findings` |
+//! | a broker that lets its clients wait | `checks/outages/unresponsive.rs` | `findings` |
+//! | certificates | `checks/outages/clients.rs` | `certificates` |
+//! | failed group coordinators | `checks/outages/clients.rs` | `coordinators` |
+//! | hanging transactions | `checks/outages/clients.rs` | `transactions` |
+//! | a flood of new producers | `checks/outages/producers.rs` | `flood` |
+//! | stray replicas in a log directory | `checks/strays.rs` | `findings` |
+//! | which finding explains another | `checks/causes.rs` | `connect` |
+//!
+//! **The context**
+//!
+//! | question | file | function |
+//! |---|---|---|
+//! | is the quorum forming or handing over? | `context/quorum.rs` | `of_cluster` |
+//! | is a broker starting or stopping on purpose? | `context/brokers.rs` | `of` |
+//! | which observations count meanwhile? | `context/mod.rs` | `valid_evidence` |
+//! | is a finding a normal part of a restart? | `context/mod.rs` | `is_expected` |
+//! | which brokers died while no voter leads? | `context/frozen.rs` | `lost_brokers` |
+//! | does a reassignment explain a finding? | `context/reassignments.rs` | `add_cause` |
+//!
+//! **The fixes**
+//!
+//! | question | file | function |
+//! |---|---|---|
+//! | since when is a partition in trouble? | `remedies/explain.rs` | `onset` |
+//! | what brings a replica back? | `remedies/explain.rs` | `recovery_action` |
+//! | what helps an offline partition? | `remedies/explain.rs` | `remedies_for_offline` |
+//! | when does a replica count as lost? | `remedies/explain.rs` | `is_given_up` |
+//! | does an observation contradict a fix? | `remedies/premise.rs` | `refutes` |
+//! | can a config change erase messages? | `remedies/inheritance.rs` | `may_erase` |
+//! | which commands carry out a fix? | `remedies/commands.rs` | `commands` |
+//! | which address does a command get? | `remedies/bootstrap.rs` | `at_brokers` |
+//!
+//! **`can-stop`**
+//!
+//! | rule | file | function |
+//! |---|---|---|
+//! | the order of all rules | `stop/mod.rs` | `answer_for` |
+//! | which other brokers count as down | `stop/mod.rs` | `absent` |
+//! | a node must prove that it is alive | `stop/proof.rs` | `judge` |
+//! | whether an outage is avoidable | `stop/forecast.rs` | `add` |
+//! | no: a second process would get the id | `stop/text.rs` | `second_process_objection` |
+//! | no: a leaving broker has replicas | `stop/text.rs` | `remaining_replicas_objection` |
+//! | no: a leaving node is a voter | `stop/text.rs` | `remaining_voters_objection` |
+//! | no: the quorum loses its majority | `stop/text.rs` | `quorum_objection` |
+//! | no: a partition is harmed | `stop/text.rs` | `partitions_objection` |
+//! | unknown: topics or configs are hidden | `stop/limits.rs` | `incomplete_metadata_objection` |
+//! | unknown: a min ISR is not known | `stop/text.rs` | `unknown_min_isr_objection` |
+//! | unknown: a needed broker may be dead | `stop/text.rs` | `doubted_brokers_objection` |
+//! | unknown: old metadata, or a stalled quorum | `stop/mod.rs` | `downgrade_if_in_doubt` |
+//! | which nodes can restart together | `stop/waves.rs` | `waves` |
+//!
+//! **`elect`**
+//!
+//! | question | file | function |
+//! |---|---|---|
+//! | what are the replicas asked? | `elect/questions.rs` | `next_queries` |
+//! | which replica is the best? | `elect/case.rs` | `choose` |
+//! | which one is recommended without a proof? | `elect/recommend.rs` | `recommend` |
+//! | when is the election refused? | `elect/case.rs` | `check_choice` |
+//! | which risks do the flags accept? | `elect/case.rs` | `find_guards` |
+//! | in which replica order does the choice win? | `elect/case.rs` | `plan_reorder` |
+//! | which requests are sent, in which order? | `elect/steps.rs` | `execute` |
+//! | does the plan still hold? | `elect/steps.rs` | `is_plan_valid` |
+//! | how is the original order restored? | `elect/steps.rs` | `restore` |
+//!
+//! **`plan`**
+//!
+//! | question | file | function |
+//! |---|---|---|
+//! | what are the steps of a plan? | `plan/mod.rs` | `within` |
+//! | which brokers may get replicas? | `plan/mod.rs` | `planned_brokers` |
+//! | which partitions must stay as they are? | `plan/mod.rs` | `present_assignment` |
+//! | where do the replicas of a drained broker go? | `plan/placement.rs` | `drain` |
+//! | how are brokers balanced? | `plan/placement.rs` | `balance` |
+//! | which replica does a new factor add or drop? | `plan/placement.rs` | `resized_replicas` |
+//! | may a replica move to another rack? | `plan/placement.rs` | `keeps_rack_spread` |
+//! | how is each topic spread? | `plan/spread.rs` | `even_topics` |
+//! | who becomes the preferred leader? | `plan/placement.rs` | `even_leaders` |
+//! | why is the goal not reached? | `plan/mod.rs` | `failure_reason` |
+//! | what does a plan warn of? | `plan/warnings.rs` | `collect` |
+//!
+//! **`protections`**
+//!
+//! | question | file | function |
+//! |---|---|---|
+//! | is a protection on at one controller? | `protections/judge.rs` | `check` |
+//! | on which topics is its access tested? | `protections/rights.rs` | `sample` |
+//! | which access needs a new test? | `protections/doubts.rs` | `update` |
+//! | which ACL fixes a denial? | `protections/rights.rs` | `remedy_for_topics` |
+//! | which protections does the quorum lack? | `protections/mod.rs` | `gaps` |
+//!
+//! **`access`**
+//!
+//! | question | file | function |
+//! |---|---|---|
+//! | which permissions does a client need? | `access/intent.rs` | `permissions` |
+//! | may this principal do it? | `access/mod.rs` | `answer_for_principal` |
+//! | who may do it? | `access/mod.rs` | `list_principals` |
+//! | does another resource's ACL count too? | `access/mod.rs` | `answer_for_request` |
+//! | what does the answer assume? | `access/mod.rs` | `answer_for_resource` |
+//! | do the brokers or the controllers decide? | `access/deciding_nodes.rs` | `of` |
 
 // `println!` panics if stdout is closed or full; only `cli` prints, and handles these errors.
 #![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]

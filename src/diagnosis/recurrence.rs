@@ -1,5 +1,6 @@
-//! Keeps a problem that comes and goes. Otherwise the page would flip, and no alert with a `for`
-//! clause would ever fire. A problem that has occurred once ends at once.
+//! Keeps reporting a problem that comes and goes. Otherwise the status page would flip back and
+//! forth, and no alert with a `for` clause would ever fire. A problem that has occurred only once
+//! is no longer reported as soon as it ends.
 
 use std::collections::BTreeMap;
 
@@ -13,27 +14,31 @@ use super::facts::subject::Subject;
 use super::finding::{Finding, Severity};
 use super::verdict::Verdict;
 
-/// A problem that returns within this time stays until it has been absent for this time.
+/// A problem that returns within this time is reported until it has been absent for this time.
 const HOLD_MS: u64 = 120_000;
 
-const ADVICE: &str = "The problem recurred within 2 minutes, so it is reported until it has been \
-    absent for 2 minutes. Look for the cause in the node's log.";
+const RECURRENCE_ADVICE: &str = "The problem recurred within 2 minutes, so it is reported until it \
+    has been absent for 2 minutes. Look for the cause in the node's log.";
 
-/// The problems that a running node has seen lately, by node and name of the check.
+/// The problems that a running node has seen recently.
 #[derive(Default)]
 pub struct Recurrences {
+    /// The key is the id of the affected node and the name of the check.
     seen: BTreeMap<(i32, &'static str), Occurrence>,
 }
 
+/// The recent history of one problem at one node.
 struct Occurrence {
     last: PastProblem,
     /// Whether the newest verdict had the problem.
     is_present: bool,
+    /// Whether the problem has ended and come back.
     has_returned: bool,
 }
 
 impl Recurrences {
-    /// Call this every few seconds, with the verdict of the whole cluster.
+    /// Records the problems of a verdict. The caller must do so every few seconds, with the verdict
+    /// for the whole cluster.
     pub fn note(&mut self, subject: &Subject<'_>, verdict: &Verdict) {
         let now = subject.now;
         let mut earlier = std::mem::take(&mut self.seen);
@@ -45,31 +50,34 @@ impl Recurrences {
             };
             let key = (node, problem.check.name());
             // Of several findings with one key, the first is the worst.
-            if !counts(&verdict.context, problem) || self.seen.contains_key(&key) {
+            if !is_occurrence(&verdict.context, problem) || self.seen.contains_key(&key) {
                 continue;
             }
 
             let before = earlier.remove(&key);
             let occurrence = Occurrence {
-                last: remember(problem, now),
+                last: to_past_problem(problem, now),
                 is_present: true,
                 has_returned: before.is_some_and(|old| old.has_returned || !old.is_present),
             };
             self.seen.insert(key, occurrence);
         }
 
+        // The remaining problems are absent from this verdict, or do not count in it.
         for (key, mut occurrence) in earlier {
-            occurrence.is_present &= may_persist(verdict, key);
+            occurrence.is_present &= may_still_be_present(verdict, key);
             self.seen.insert(key, occurrence);
         }
     }
 
-    /// The problems that have returned, and have not stayed away for long enough since.
+    /// The problems that have come back, and have not been absent for long enough since.
     pub fn held(&self, now: Timestamp) -> Vec<PastProblem> {
         let occurrences = self.seen.values();
-        let held =
+        let recurring =
             occurrences.filter(|occurrence| occurrence.has_returned && occurrence.is_recent(now));
-        held.map(|occurrence| occurrence.last.clone()).collect()
+        recurring
+            .map(|occurrence| occurrence.last.clone())
+            .collect()
     }
 }
 
@@ -79,7 +87,7 @@ impl Occurrence {
     }
 }
 
-fn remember(problem: &Finding, now: Timestamp) -> PastProblem {
+fn to_past_problem(problem: &Finding, now: Timestamp) -> PastProblem {
     PastProblem {
         check: problem.check.name(),
         is_critical: problem.severity == Severity::Critical,
@@ -91,8 +99,9 @@ fn remember(problem: &Finding, now: Timestamp) -> PastProblem {
     }
 }
 
-/// The finding has no effects and no remedies, because their premise does not hold at the moment.
-fn recall(past: &PastProblem, now: Timestamp) -> Option<Finding> {
+/// The finding for a recurring problem that is absent at the moment. It has no effects and no
+/// remedies, because their premises do not hold while the problem is absent.
+fn finding_for_absent_problem(past: &PastProblem, now: Timestamp) -> Option<Finding> {
     let severity = if past.is_critical {
         Severity::Critical
     } else {
@@ -109,38 +118,40 @@ fn recall(past: &PastProblem, now: Timestamp) -> Option<Finding> {
         brokers: past.brokers.clone(),
         controller: past.controller,
         topics: past.topics.clone(),
-        ..Finding::new(Check::named(past.check)?, severity, text, ADVICE)
+        ..Finding::new(Check::named(past.check)?, severity, text, RECURRENCE_ADVICE)
     })
 }
 
-/// Whether the finding is an occurrence of a problem.
-fn counts(context: &Context, finding: &Finding) -> bool {
+/// Whether the finding counts as an occurrence of a problem: it is observed at the moment, and is
+/// no normal part of an operation such as a restart.
+fn is_occurrence(context: &Context, finding: &Finding) -> bool {
     let is_observed = finding.absent_since.is_none() && finding.severity < Severity::Unknown;
     is_observed && finding.check != Check::NotReady && !context.is_expected(finding)
 }
 
 /// Whether a problem that does not count at the moment may never have ended. Otherwise one outage
 /// of a voter would count twice if an election or a slow start interrupts its finding.
-fn may_persist(verdict: &Verdict, (node, check): (i32, &str)) -> bool {
-    let is_same = |found: &Finding| found.node() == Some(node) && found.check.name() == check;
+fn may_still_be_present(verdict: &Verdict, (node, check): (i32, &str)) -> bool {
+    let is_same = |finding: &Finding| finding.node() == Some(node) && finding.check.name() == check;
     let mut present = verdict
         .problems()
-        .filter(|found| found.absent_since.is_none() && found.brokers.is_empty());
+        .filter(|finding| finding.absent_since.is_none() && finding.brokers.is_empty());
     present.any(is_same) || verdict.context.awaits_first_response(node)
 }
 
-/// Adds each recurring problem that the rules have not found this time.
+/// Adds a finding for each recurring problem that the checks have not found this time.
 pub(super) fn add_absent(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
-    let recurring = subject.facts.recurring.iter();
-    for held in recurring.filter_map(|past| recall(past, subject.now)) {
+    let past_problems = subject.facts.recurring.iter();
+    for recurring in past_problems.filter_map(|past| finding_for_absent_problem(past, subject.now))
+    {
         let is_present = findings
             .iter()
-            .any(|found| found.check == held.check && found.node() == held.node());
-        // Like the other problems of the quorum, that of a voter concerns every question.
-        let is_in_scope = held.brokers.is_empty() || subject.concerns(&held.brokers);
+            .any(|finding| finding.check == recurring.check && finding.node() == recurring.node());
+        // A problem of a voter affects the whole quorum, so it is in scope for any topic or broker.
+        let is_in_scope = recurring.brokers.is_empty() || subject.concerns(&recurring.brokers);
 
         if is_in_scope && !is_present {
-            findings.push(held);
+            findings.push(recurring);
         }
     }
 }

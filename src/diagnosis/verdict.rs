@@ -1,4 +1,4 @@
-//! The state of the cluster: its cause in one line, and all findings.
+//! The result of a diagnosis: the state of the cluster in one line, and all findings.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use super::protections::mode::JavaMode;
 use super::remedies::Shared;
 use super::remedies::explain::Explanation;
 
-/// The result of [`super::diagnose`]. Views can only read it.
+/// The result of [`super::diagnose`]. Commands, pages and metrics can only read it.
 pub struct Verdict {
     pub(super) severity: Severity,
     pub(super) title: &'static str,
@@ -25,19 +25,22 @@ pub struct Verdict {
     pub(super) overview: String,
     pub(super) findings: Vec<Finding>,
     pub(super) accepted: Vec<Finding>,
-    /// The partitions in each [`Condition`]; `None` without metadata.
+    /// The partitions in each [`Condition`], or `None` without metadata.
     pub(super) affected: Option<[Listed; Condition::ALL.len()]>,
     pub(super) explanations: Vec<Explanation>,
+    /// The checks that lack some of their facts.
     pub(super) unchecked: Vec<Check>,
+    /// Those unchecked checks for which kraftd could get the facts in this cluster.
     pub(super) skipped: Vec<Check>,
     pub(super) gaps: Vec<String>,
     pub(super) blind_spots: Option<String>,
+    /// Set if the operator has turned the protections off.
     pub(super) mode: Option<JavaMode>,
     pub(super) context: Context,
 }
 
 impl Verdict {
-    /// Never [`Severity::Advice`].
+    /// The severity of the worst problem. It is never [`Severity::Advice`].
     pub const fn severity(&self) -> Severity {
         self.severity
     }
@@ -46,30 +49,31 @@ impl Verdict {
         self.title
     }
 
-    /// The first present problem and its worst effect; for a healthy cluster, the overview.
+    /// The first present problem and its worst effect. For a healthy cluster, this is the overview.
     pub fn summary(&self) -> &str {
         &self.summary
     }
 
-    /// The summary, for a view that names the gaps itself.
+    /// The summary without the remark on skipped checks, for a view that lists those itself.
     pub fn headline(&self) -> &str {
         &self.headline
     }
 
-    /// `None` without metadata, and while a doubt remains.
+    /// The line that names the checked areas. `None` if there is no metadata, or if the verdict is
+    /// "unknown".
     pub fn checked_line(&self) -> Option<String> {
-        let words = &self.coverage.checked;
-        (!words.is_empty() && self.severity != Severity::Unknown)
-            .then(|| format!("Checked: {}.", list(words)))
+        let areas = &self.coverage.checked;
+        (!areas.is_empty() && self.severity != Severity::Unknown)
+            .then(|| format!("Checked: {}.", list(areas)))
     }
 
-    /// What kraftd never looks at, or cannot see from this source.
+    /// The line that says what kraftd never looks at, or cannot see from this source.
     pub const fn not_covered_line(&self) -> &'static str {
         self.coverage.not_covered
     }
 
-    /// What kraftd could not see, and what would add it, without a full stop. `None` if nothing is
-    /// missing, or if a finding already says what is unknown.
+    /// What kraftd could not see, and which flag or permission would show it, without a final
+    /// period. `None` if nothing is missing, or if a finding already says what is unknown.
     pub fn blind_spots(&self) -> Option<&str> {
         self.blind_spots.as_deref()
     }
@@ -86,17 +90,17 @@ impl Verdict {
         ))
     }
 
-    /// What works.
+    /// Says what works, such as the quorum's leader and the number of brokers online.
     pub fn overview(&self) -> &str {
         &self.overview
     }
 
-    /// The worst first, and causes before their results.
+    /// All findings that are not accepted: the worst first, and causes before their results.
     pub fn findings(&self) -> &[Finding] {
         &self.findings
     }
 
-    /// For the scope of a topic: its partitions that need attention, the worst first.
+    /// If the diagnosis is of one topic: its partitions that need attention, the worst first.
     pub fn explanations(&self) -> &[Explanation] {
         &self.explanations
     }
@@ -106,23 +110,24 @@ impl Verdict {
         &self.unchecked
     }
 
-    /// Which facts those checks lack, in one clause for each reason.
+    /// Which facts the unchecked checks lack, in one clause for each reason.
     pub fn gaps(&self) -> &[String] {
         &self.gaps
     }
 
-    /// The findings that the user has accepted. They are not among the others.
+    /// The findings that the user has accepted. [`Self::findings`] does not include them.
     pub fn accepted(&self) -> &[Finding] {
         &self.accepted
     }
 
-    /// `None` with the default protections.
+    /// The line that says that the protections are off. `None` if they are on, as by default.
     pub fn mode_line(&self) -> Option<String> {
         self.mode.as_ref().map(|mode| format!("Mode: {mode}."))
     }
 
+    /// The line that counts the accepted findings and names their checks, if there are any.
     pub fn accepted_line(&self) -> Option<String> {
-        let names = BTreeSet::from_iter(self.accepted.iter().map(|found| found.check.name()));
+        let names = BTreeSet::from_iter(self.accepted.iter().map(|finding| finding.check.name()));
         (!names.is_empty()).then(|| {
             format!(
                 "Accepted: {} ({}).",
@@ -134,28 +139,29 @@ impl Verdict {
 
     /// The remedies that several of the explained partitions have in common.
     pub fn shared_remedies(&self) -> Vec<Shared<'_>> {
-        let offline = self
-            .affected
-            .as_ref()
-            .map_or(0, |it| it[Condition::Offline as usize].count);
-        Shared::find(
-            self.explanations.iter().flat_map(|it| &it.remedies),
-            offline,
-        )
+        let affected = self.affected.as_ref();
+        let offline_count = affected.map_or(0, |lists| lists[Condition::Offline as usize].count);
+        let remedies = self
+            .explanations
+            .iter()
+            .flat_map(|explanation| &explanation.remedies);
+        Shared::find(remedies, offline_count)
     }
 
-    /// The advice about messages that may be lost.
+    /// The findings that say that messages may have been lost.
     pub fn losses(&self) -> impl Iterator<Item = &Finding> {
-        self.findings.iter().filter(|found| found.check.is_loss())
+        self.findings
+            .iter()
+            .filter(|finding| finding.check.is_loss())
     }
 
-    /// The problems, with those of one node together. Present ones come first.
+    /// The problems, grouped by node. Present problems come before recurring ones that are absent.
     pub fn entries(&self) -> Vec<Entry<'_>> {
         entry::group(self.problems())
     }
 
     /// The findings that are not only advice.
     pub fn problems(&self) -> impl Iterator<Item = &Finding> {
-        self.findings.iter().filter(|it| it.is_problem())
+        self.findings.iter().filter(|finding| finding.is_problem())
     }
 }
