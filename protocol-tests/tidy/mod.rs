@@ -6,6 +6,7 @@ mod cycles;
 mod docs;
 mod finding;
 mod fixtures;
+mod maps;
 mod phrases;
 mod property_seeds;
 mod raft_layers;
@@ -178,9 +179,13 @@ fn no_extension_and_no_handler_of_a_role_names_raft() {
 }
 
 #[test]
-fn map_of_the_kips_names_functions_that_exist() {
-    let mut rules = raft_layers::mapped_rules(&RUST_FILES);
-    assert!(!rules.is_empty());
+fn maps_name_functions_that_exist() {
+    let mut rules = Vec::new();
+    for map in maps::MAPS {
+        let rows = maps::rows(map, &RUST_FILES);
+        assert!(!rows.is_empty(), "{map} has no map");
+        rules.extend(rows);
+    }
 
     rules.retain(|(_, exists)| !exists);
     assert_eq!(rules, []);

@@ -1,4 +1,4 @@
-//! Which parts of the consensus core may use the whole state machine, and its map of the KIPs.
+//! Which parts of the consensus core may use the whole state machine.
 
 use super::code::{Source, regex};
 use super::finding::Finding;
@@ -31,22 +31,4 @@ pub(crate) fn whole_state_machine(source: &Source) -> Vec<Finding> {
             text: "names `Raft`: return the result, and let the caller apply it".to_owned(),
         });
     findings.collect()
-}
-
-/// The rows of the map in `raft/mod.rs`, each with whether its file has its function.
-pub(crate) fn mapped_rules(sources: &[Source]) -> Vec<(String, bool)> {
-    let find = |path: &str| {
-        let path = format!("{RAFT}{path}");
-        sources.iter().find(|source| source.path == path)
-    };
-    let map = &find("mod.rs").expect("the root of the module").text;
-
-    let row = regex(r"\| `([\w/]+\.rs)` \| `(\w+)` \|");
-    let rows = row.captures_iter(map).map(|cells| {
-        let (_, [path, function]) = cells.extract();
-        let signature = format!("fn {function}(");
-        let exists = find(path).is_some_and(|source| source.bare.contains(&signature));
-        (format!("{path}: {function}"), exists)
-    });
-    rows.collect()
 }
